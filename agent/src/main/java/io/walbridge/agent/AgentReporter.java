@@ -25,6 +25,7 @@ import org.slf4j.LoggerFactory;
 
 import java.io.IOException;
 import java.time.Duration;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
@@ -60,6 +61,8 @@ final class AgentReporter implements WorkerLoop.Step {
     private final Thread thread = new Thread(this::run, THREAD);
     private volatile List<String> ignoredProperties = List.of();
     private List<String> loggedNames = List.of();
+    private Map<String, ?> validatedProperties = Map.of();
+    private List<String> invalidProperties = List.of();
     private final ByteString processId = ProtoMapping.bytes(Uuid.randomUuid());
     // These three fields are null until the first report, and with a third-party storage manager.
     private DaemonClient daemon;
@@ -186,10 +189,14 @@ final class AgentReporter implements WorkerLoop.Step {
         List<String> notDynamic = BrokerProperties.ignored(config).stream().limit(MAX_IGNORED).map(ClientText::truncate).toList();
         logIfChanged(notDynamic); // Each feature logs its own invalid values.
         Map<String, ?> properties = source.properties();
-        Stream<String> invalid = BrokerProperties.DYNAMIC.keySet().stream()
-                .filter(name -> AgentKeys.ALL.findError(name, properties.get(name)).isPresent())
-                .sorted();
-        return Stream.concat(invalid, notDynamic.stream()).limit(MAX_IGNORED).toList();
+        if (!properties.equals(validatedProperties)) { // Validating a list compiles all its patterns.
+            invalidProperties = BrokerProperties.DYNAMIC.keySet().stream()
+                    .filter(name -> AgentKeys.ALL.findError(name, properties.get(name)).isPresent())
+                    .sorted()
+                    .toList();
+            validatedProperties = new HashMap<>(properties);
+        }
+        return Stream.concat(invalidProperties.stream(), notDynamic.stream()).limit(MAX_IGNORED).toList();
     }
 
     private void logIfChanged(List<String> ignored) {

@@ -51,6 +51,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.SortedMap;
 import java.util.function.Consumer;
 import java.util.function.Predicate;
 import java.util.function.Supplier;
@@ -269,6 +270,10 @@ final class AgentRuntime {
     /** Connects the reporter to the parts that have started. */
     private final class ReportSource implements AgentReporter.Source {
         private final Selections selections = new Selections();
+        // These fields describe the topics at one leadership version.
+        private long seenVersion = -1;
+        private List<String> topicNames;
+        private SortedMap<String, Boolean> keyedTopics;
 
         @Override
         public Map<String, ?> properties() {
@@ -281,12 +286,22 @@ final class AgentRuntime {
                 report.getProcessBuilder().setBrokerEpoch(broker.epoch());
             }
             if (broker != null && broker.hasStarted()) {
+                readTopicsIfChanged();
                 report.getStateBuilder()
                         .setServingBrokers(broker.servingBrokers())
-                        .addAllSelections(selections.describe(properties(), broker.topicNames(), broker.keyedTopics()));
+                        .addAllSelections(selections.describe(properties(), topicNames, keyedTopics));
             }
             if (backup != null) {
                 backup.report().ifPresent(report::setReport);
+            }
+        }
+
+        private void readTopicsIfChanged() {
+            long version = broker.leadershipVersion();
+            if (version != seenVersion) {
+                topicNames = broker.topicNames();
+                keyedTopics = broker.keyedTopics();
+                seenVersion = version;
             }
         }
 

@@ -10,8 +10,12 @@ import io.walbridge.proto.v1.SelectedTopics;
 import org.apache.kafka.common.config.ConfigException;
 
 import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
+import java.util.Set;
 import java.util.SortedMap;
 import java.util.SortedSet;
 import java.util.TreeSet;
@@ -34,6 +38,10 @@ final class Selections {
 
     private record Input(Map<String, ?> properties, List<String> topics, SortedMap<String, Boolean> keyedTopics) {}
 
+    /** A list's patterns, and those of them that match each topic. A new topic then costs only its own matches. */
+    private record Matches(Object value, List<Pattern> patterns, Map<String, List<Pattern>> byTopic) {}
+
+    private final Map<TopicList, Matches> lastMatches = new HashMap<>();
     private Input lastInput;
     private List<SelectedTopics> lastResult;
 
@@ -52,19 +60,25 @@ final class Selections {
         return lastResult;
     }
 
-    private static List<SelectedTopics> match(Input input) {
+    private List<SelectedTopics> match(Input input) {
         List<String> selectable = input.topics().stream().filter(topic -> !isInternal(topic)).toList();
         List<SelectedTopics> selections = new ArrayList<>();
         for (TopicList list : LISTS) {
-            List<Pattern> patterns = validPatterns(input.properties(), list.property());
-            if (!patterns.isEmpty()) {
-                selections.add(describeList(list, patterns, selectable));
+            Matches matches = matchesOf(list, input.properties());
+            if (!matches.patterns().isEmpty()) {
+                selections.add(describeList(list, matches, selectable));
             }
         }
         if (!input.keyedTopics().isEmpty()) {
             selections.add(describeTopicKey(input.keyedTopics()));
         }
         return selections;
+    }
+
+    private Matches matchesOf(TopicList list, Map<String, ?> properties) {
+        Object value = properties.get(list.property());
+        return lastMatches.compute(list, (key, last) -> last != null && Objects.equals(last.value(), value) ? last
+                : new Matches(value, validPatterns(properties, list.property()), new HashMap<>()));
     }
 
     private static List<Pattern> validPatterns(Map<String, ?> properties, String property) {
@@ -75,16 +89,22 @@ final class Selections {
         }
     }
 
-    private static SelectedTopics describeList(TopicList list, List<Pattern> patterns, List<String> topics) {
+    private static SelectedTopics describeList(TopicList list, Matches matches, List<String> topics) {
+        matches.byTopic().keySet().retainAll(new HashSet<>(topics));
         SortedSet<String> selected = new TreeSet<>();
-        List<String> unmatched = new ArrayList<>();
-        for (Pattern pattern : patterns) {
-            List<String> matches = topics.stream().filter(pattern.asMatchPredicate()).toList();
-            selected.addAll(matches);
-            if (matches.isEmpty()) {
-                unmatched.add(ClientText.truncate(pattern.pattern()));
+        Set<Pattern> used = new HashSet<>();
+        for (String topic : topics) {
+            List<Pattern> matching = matches.byTopic().computeIfAbsent(topic,
+                    name -> matches.patterns().stream().filter(pattern -> pattern.matcher(name).matches()).toList());
+            used.addAll(matching);
+            if (!matching.isEmpty()) {
+                selected.add(topic);
             }
         }
+        List<String> unmatched = matches.patterns().stream()
+                .filter(pattern -> !used.contains(pattern))
+                .map(pattern -> ClientText.truncate(pattern.pattern()))
+                .toList();
         return newSelection(list, List.copyOf(selected)).addAllUnmatchedPatterns(first(unmatched)).build();
     }
 

@@ -49,4 +49,12 @@ class SelectionsTest {
         assertEquals(2, reporter.describe(properties, List.of("a1", "a2"), new TreeMap<>()).get(0).getTotal());
         assertEquals(List.of(), reporter.describe(Map.of(), List.of("a1", "a2"), new TreeMap<>()));
     }
+
+    @Test
+    void followsTheTopicsAndTheList() {
+        Map<String, String> properties = Map.of(BackupConfig.TOPICS, "a.*,b");
+        assertEquals(List.of("b"), reporter.describe(properties, List.of("a1"), new TreeMap<>()).get(0).getUnmatchedPatternsList());
+        assertEquals(List.of("a.*"), reporter.describe(properties, List.of("b"), new TreeMap<>()).get(0).getUnmatchedPatternsList());
+        assertEquals(0, reporter.describe(Map.of(BackupConfig.TOPICS, "a.*"), List.of("b"), new TreeMap<>()).get(0).getTotal());
+    }
 }

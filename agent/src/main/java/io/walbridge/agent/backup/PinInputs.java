@@ -30,9 +30,9 @@ final class PinInputs {
         return leader;
     }
 
-    /** Whether the leadership and the log's configuration are the same as at first. Kafka changes both some time after the metadata. */
+    /** Whether the leadership, the log and its configuration are the same as at first. Kafka changes them some time after the metadata. */
     boolean isValid() {
-        return leader.configVersion() == config && leader.isStillLeader();
+        return leader.configVersion() == config && leader.isCurrent();
     }
 
     /** Reads the values again, and returns whether the pin may have changed since they were last read. */

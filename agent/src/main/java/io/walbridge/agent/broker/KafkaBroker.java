@@ -19,6 +19,7 @@ import java.util.Set;
 import java.util.SortedMap;
 import java.util.TreeMap;
 import java.util.function.Consumer;
+import java.util.stream.Collectors;
 
 /** Implements {@link Broker} with the hooks into kafka.server.ReplicaManager. */
 public final class KafkaBroker implements Broker {
@@ -211,12 +212,14 @@ public final class KafkaBroker implements Broker {
     /** Returns whether each topic with {@link TopicRules#TOPIC_KEY}=true has followers, for the topics that this broker leads. */
     public SortedMap<String, Boolean> keyedTopics() {
         SortedMap<String, Boolean> topics = new TreeMap<>();
-        for (LeaderPartition leader : leaderPartitions()) {
-            if (((KafkaLeaderPartition) leader).hasTopicKey()) {
-                topics.merge(leader.id().topic(), leader.isReplicated(), Boolean::logicalOr);
-            }
+        for (LeaderPartition leader : leaderPartitions(topicIds().stream().filter(this::hasTopicKey).collect(Collectors.toSet()))) {
+            topics.merge(leader.id().topic(), leader.isReplicated(), Boolean::logicalOr);
         }
         return topics;
+    }
+
+    private boolean hasTopicKey(Uuid topic) {
+        return Boolean.parseBoolean(topicOverrides(metadata.topicName(topic)).getOrDefault(TopicRules.TOPIC_KEY, "").trim());
     }
 
     @Override

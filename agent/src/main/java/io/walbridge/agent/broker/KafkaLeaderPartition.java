@@ -238,7 +238,7 @@ public final class KafkaLeaderPartition implements LeaderPartition {
         Lock lock = hooks.readLockOf(partition);
         lock.lock();
         try {
-            if (!isStillLeader() || !isCurrentLog()) {
+            if (!isCurrent()) {
                 throw new NotLeaderOrFollowerException("This broker no longer serves the log of " + this);
             }
             return lookup.call();
@@ -248,9 +248,14 @@ public final class KafkaLeaderPartition implements LeaderPartition {
     }
 
     /** A move to another log directory replaces the partition's log, but keeps the leader epoch. */
-    private boolean isCurrentLog() throws Throwable {
-        Object current = (Object) hooks.leaderLogIfLocal.invokeExact(partition);
-        return (boolean) hooks.isDefined.invokeExact(current) && (Object) hooks.get.invokeExact(current) == log;
+    @Override
+    public boolean isCurrent() {
+        try {
+            Object current = (Object) hooks.leaderLogIfLocal.invokeExact(partition);
+            return (boolean) hooks.isDefined.invokeExact(current) && (Object) hooks.get.invokeExact(current) == log && isStillLeader();
+        } catch (Throwable e) {
+            throw HookCallException.rethrow(e);
+        }
     }
 
     @Override
@@ -328,11 +333,6 @@ public final class KafkaLeaderPartition implements LeaderPartition {
     @Override
     public boolean isCompacted() {
         return logConfig().getList(TopicConfig.CLEANUP_POLICY_CONFIG).contains(TopicConfig.CLEANUP_POLICY_COMPACT);
-    }
-
-    /** Whether the topic's own configuration selects it for the relay. */
-    boolean hasTopicKey() {
-        return logConfig().values().get(TopicRules.TOPIC_KEY) instanceof String value && Boolean.parseBoolean(value);
     }
 
     private AbstractConfig logConfig() {

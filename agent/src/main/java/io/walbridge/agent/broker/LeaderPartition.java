@@ -25,6 +25,9 @@ public interface LeaderPartition {
      */
     boolean isStillLeader();
 
+    /** Whether this broker is still the leader, and the log has not moved to another log directory. Such a move has no event. */
+    boolean isCurrent();
+
     long logStartOffset();
 
     long logEndOffset();

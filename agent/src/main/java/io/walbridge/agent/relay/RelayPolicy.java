@@ -69,6 +69,7 @@ final class RelayPolicy implements UploadPolicy {
     private Map<Uuid, Set<Integer>> seenTopics = Map.of();
     private long seenVersion = -1;
     private long lagCheckedAt = System.nanoTime();
+    private long logsCheckedAt = lagCheckedAt;
     private Map<UploadCursor, Long> logEndAtLastCheck = Map.of();
 
     RelayPolicy(Broker broker, DirtyPartitions dirtyPartitions, RelayIndex index, LogThrottle throttle) {
@@ -114,8 +115,7 @@ final class RelayPolicy implements UploadPolicy {
         intervalEnd.drainPermits(); // This scan finds the markers that have been appended so far.
         Map<Uuid, Set<Integer>> relayed = topics;
         long version = broker.leadershipVersion();
-        boolean isCheckDue = now - lagCheckedAt >= MAX_LAG.toNanos();
-        if (relayed == seenTopics && version == seenVersion && !isCheckDue) {
+        if (relayed == seenTopics && version == seenVersion && !hasLogMoved(now)) {
             return;
         }
         Set<LeaderPartition> leaders = new HashSet<>(broker.leaderPartitions(relayed.keySet()));
@@ -126,10 +126,15 @@ final class RelayPolicy implements UploadPolicy {
         uploadedNames = leaders.stream().map(leader -> leader.id().topicPartition()).collect(Collectors.toSet());
         seenTopics = relayed;
         seenVersion = version;
-        if (isCheckDue) {
-            lagCheckedAt = now;
-            skipLaggingUploads();
+    }
+
+    /** Whether an uploaded log has been replaced, which has no event. It checks that only once in a while. */
+    private boolean hasLogMoved(long now) {
+        if (now - logsCheckedAt < MAX_LAG.toNanos()) {
+            return false;
         }
+        logsCheckedAt = now;
+        return !uploads.keySet().stream().allMatch(LeaderPartition::isCurrent);
     }
 
     private UploadCursor begin(LeaderPartition leader) {
@@ -142,9 +147,9 @@ final class RelayPolicy implements UploadPolicy {
         return upload;
     }
 
-    private void skipLaggingUploads() {
+    private void skipLaggingUploads(Collection<UploadCursor> unread) {
         Map<UploadCursor, Long> logEnds = new HashMap<>();
-        for (UploadCursor upload : uploads.values()) {
+        for (UploadCursor upload : unread) {
             long end = upload.leader().logEndOffset();
             logEnds.put(upload, end);
             if (upload.nextOffset() < logEndAtLastCheck.getOrDefault(upload, 0L)) {
@@ -154,11 +159,15 @@ final class RelayPolicy implements UploadPolicy {
         logEndAtLastCheck = logEnds;
     }
 
-    /** Skips deleted records, which are not a gap here. */
+    /** Skips deleted records, which are not a gap here, and those that are too old for the followers. */
     @Override
     public void limitBacklog(Collection<UploadCursor> unread, long now) {
         unread.stream().filter(partition -> partition.leader().isStillLeader())
                 .forEach(partition -> partition.skipTo(partition.leader().localLogStartOffset()));
+        if (now - lagCheckedAt >= MAX_LAG.toNanos()) {
+            lagCheckedAt = now;
+            skipLaggingUploads(unread);
+        }
     }
 
     /** Waits for the whole interval, because each upload costs a bucket write. Only a transaction marker ends it early. */

@@ -194,7 +194,7 @@ final class Router implements WorkerLoop.Step {
                 .addAllFollowers(followers.drainTraffic(view::topicName));
         if (enabled) {
             // After a withdrawal no topics are reported, so that the daemon does not take their direct fetches for a fault.
-            List<TopicTraffic> topics = isWithdrawn ? List.of() : traffic.sample(currentSelector::resolve, maxLag);
+            List<TopicTraffic> topics = isWithdrawn ? List.of() : traffic.sample(currentSelector, maxLag);
             Set<Integer> readers = LeaderRoutes.readers(followers.withRelayEnabled(), zones, brokerId);
             decided = LeaderRoutes.decide(topics, readers);
             report.setTraffic(describeTraffic(topics, sampleInterval));

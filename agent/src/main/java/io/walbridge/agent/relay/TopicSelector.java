@@ -2,6 +2,7 @@
 package io.walbridge.agent.relay;
 
 import io.walbridge.agent.broker.TopicRules;
+import io.walbridge.agent.relay.hooks.LeaderTraffic;
 import io.walbridge.proto.v1.RoutingConfig;
 import io.walbridge.proto.v1.TopicRule;
 import org.apache.kafka.common.config.ConfigException;
@@ -10,7 +11,7 @@ import java.util.Map;
 import java.util.Objects;
 
 /** Determines from the broker's properties and a topic's own setting whether the operator has selected the topic. Immutable. */
-final class TopicSelector {
+final class TopicSelector implements LeaderTraffic.Rules {
     /** Null if the properties are invalid. */
     private final TopicRules rules;
     private final RoutingConfig description;
@@ -29,12 +30,8 @@ final class TopicSelector {
         description = config.build();
     }
 
-    /**
-     * Returns the rule that applies to a topic.
-     *
-     * @param setting the topic's value of {@link TopicRules#TOPIC_KEY}, or null
-     */
-    TopicRule resolve(String topic, Object setting) {
+    @Override
+    public TopicRule resolve(String topic, Object setting) {
         if (rules == null) {
             return TopicRule.TOPIC_RULE_UNSPECIFIED;
         }

@@ -53,10 +53,6 @@ public final class Selector implements AutoCloseable {
     /** One pass over the partitions of a consumer's request. */
     private final class ConsumerRead {
         final ConsumerFetch consumer;
-        // These two fields cache the result for one topic. A request lists the partitions of a topic together, so the patterns are
-        // evaluated about once for each topic.
-        String latestTopic;
-        boolean isLatestTopicSelected;
 
         ConsumerRead(ConsumerFetch consumer) {
             this.consumer = consumer;
@@ -67,20 +63,12 @@ public final class Selector implements AutoCloseable {
             if (!zones.isSelectorEnabled()) {
                 return SelectorReason.SELECTOR_REASON_DISABLED;
             }
-            if (!consumer.client().isSelected() || !isTopicSelected(replicas.name(partition).topic())) {
+            if (!consumer.client().isSelected() || !config.selectsTopic(replicas.name(partition).topic())) {
                 return SelectorReason.SELECTOR_REASON_EXCLUDED;
             }
             // Replicas compact independently. A consumer that changed its replica during a replay could read a value on the first
             // replica, and miss its tombstone on the second.
             return replicas.isCompacted(partition) ? SelectorReason.SELECTOR_REASON_COMPACTED : null;
-        }
-
-        private boolean isTopicSelected(String topic) {
-            if (!topic.equals(latestTopic)) {
-                latestTopic = topic;
-                isLatestTopicSelected = config.selectsTopic(topic);
-            }
-            return isLatestTopicSelected;
         }
     }
 

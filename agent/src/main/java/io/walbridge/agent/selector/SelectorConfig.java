@@ -92,16 +92,12 @@ public final class SelectorConfig extends DynamicSettings {
         present.values().removeIf(Objects::isNull); // A null value would override the default.
         try {
             Map<String, Object> parsed = DEFINITION.parse(present);
-            NameFilter topics = parseFilter(parsed, TOPICS, EXCLUDED_TOPICS);
-            NameFilter clients = parseFilter(parsed, CLIENTS, EXCLUDED_CLIENTS);
+            NameFilter topics = NameFilter.forTopics(TopicRules.patterns(parsed, TOPICS), TopicRules.patterns(parsed, EXCLUDED_TOPICS));
+            NameFilter clients = NameFilter.forClients(TopicRules.patterns(parsed, CLIENTS), TopicRules.patterns(parsed, EXCLUDED_CLIENTS));
             SafeLibraries libraries = parseLibraries(parsed.get(LIBRARIES));
             values = new Values(topics, clients, libraries, values.pastLibraries.union(libraries), (Boolean) parsed.get(WATERMARK));
         } catch (ConfigException e) {
             LOG.error("Ignoring invalid selector configuration: {}", e.getMessage());
         }
-    }
-
-    private static NameFilter parseFilter(Map<String, Object> parsed, String includedKey, String excludedKey) {
-        return new NameFilter(TopicRules.patterns(parsed, includedKey), TopicRules.patterns(parsed, excludedKey));
     }
 }

@@ -8,8 +8,10 @@ import io.walbridge.agent.broker.Broker;
 import io.walbridge.agent.broker.BrokerState;
 import io.walbridge.agent.broker.DynamicSettings;
 import io.walbridge.agent.broker.KafkaLeaderPartition;
+import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.agent.broker.LogHooks;
 import io.walbridge.agent.broker.MetaProperties;
+import io.walbridge.agent.broker.TopicPatterns;
 import io.walbridge.agent.hook.HookCallException;
 import io.walbridge.agent.upload.BatchFilter;
 import io.walbridge.agent.upload.UploadCursor;
@@ -26,6 +28,7 @@ import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
@@ -61,6 +64,17 @@ public final class KafkaWatermarkCap extends DynamicSettings implements Watermar
     private final LogThrottle throttle = new LogThrottle(Duration.ofMinutes(1));
     /** Raises high watermarks. That takes Kafka's locks and reads logs, so no thread that may block or be interrupted can do it. */
     private final Executor executor = Threads.onDemand(1, Threads.factory("walbridge-sync-", KafkaWatermarkCap.class.getClassLoader()));
+    private volatile SyncLeaders syncLeaders = new SyncLeaders(-1, null, List.of());
+
+    /** The selected partitions that the broker has led at one leadership version. */
+    private record SyncLeaders(long version, TopicPatterns patterns, List<SyncLeader> leaders) {}
+
+    /** A selected partition with one configuration of its log, and its description while it is not stalled. */
+    private record SyncLeader(KafkaLeaderPartition leader, Object config, boolean isEligible, SyncPartition message) {
+        boolean isCurrent() {
+            return leader.configVersion() == config && leader.isCurrent();
+        }
+    }
 
     KafkaWatermarkCap(LogHooks hooks, SyncHooks syncHooks, Object replicaManager, Map<String, ?> properties) {
         super(Set.of(BackupConfig.SYNC_TOPICS));
@@ -201,27 +215,52 @@ public final class KafkaWatermarkCap extends DynamicSettings implements Watermar
         if (topics.isEmpty()) {
             return List.of();
         }
-        return broker.leaderPartitions().stream()
-                .map(KafkaLeaderPartition.class::cast)
-                .filter(leader -> topics.contains(leader.id().topic()) && isEligible(leader.kafkaLog()))
-                .map(this::describe)
-                .sorted(Comparator.comparing(SyncPartition::getStalled).reversed()
-                        .thenComparing(SyncPartition::getTopic)
-                        .thenComparing(SyncPartition::getPartition))
-                .toList();
+        long nowNanos = System.nanoTime();
+        List<SyncPartition> stalled = new ArrayList<>();
+        List<SyncPartition> others = new ArrayList<>();
+        for (SyncLeader partition : syncLeaders(broker)) {
+            if (partition.isEligible() && isStalled(partition.leader(), nowNanos)) {
+                stalled.add(partition.message().toBuilder().setStalled(true).build());
+            } else if (partition.isEligible()) {
+                others.add(partition.message());
+            }
+        }
+        stalled.addAll(others);
+        return stalled;
     }
 
-    private SyncPartition describe(KafkaLeaderPartition leader) {
-        Upload upload = uploads.get(leader.id().topicPartition());
-        boolean isUploading = upload != null && upload.isOf(leader.kafkaLog());
-        boolean isStalled = isUploading ? upload.isStalled(System.nanoTime()) : leader.highWatermark() < leader.logEndOffset();
+    /** Returns the selected leader partitions, by name. It lists them again only after a change. */
+    private List<SyncLeader> syncLeaders(Broker broker) {
+        long version = broker.leadershipVersion();
+        TopicPatterns patterns = topics.patterns();
+        SyncLeaders known = syncLeaders;
+        if (known.version() != version || known.patterns() != patterns || !known.leaders().stream().allMatch(SyncLeader::isCurrent)) {
+            known = new SyncLeaders(version, patterns, broker.leaderPartitions().stream()
+                    .filter(leader -> topics.contains(leader.id().topic()))
+                    .sorted(Comparator.comparing((LeaderPartition leader) -> leader.id().topic()).thenComparing(leader -> leader.id().partition()))
+                    .map(leader -> describe((KafkaLeaderPartition) leader))
+                    .toList());
+            syncLeaders = known;
+        }
+        return known.leaders();
+    }
+
+    private SyncLeader describe(KafkaLeaderPartition leader) {
+        Object config = leader.configVersion();
         boolean flushesEveryAppend = configOf(leader.kafkaLog()).getLong(TopicConfig.FLUSH_MESSAGES_INTERVAL_CONFIG) == 1;
-        return SyncPartition.newBuilder()
+        return new SyncLeader(leader, config, isEligible(leader.kafkaLog()), SyncPartition.newBuilder()
                 .setTopic(leader.id().topic())
                 .setPartition(leader.id().partition())
-                .setStalled(isStalled)
                 .setLacksFlush(!leader.isReplicated() && !flushesEveryAppend)
-                .build();
+                .build());
+    }
+
+    private boolean isStalled(KafkaLeaderPartition leader, long nowNanos) {
+        if (leader.highWatermark() >= leader.logEndOffset()) {
+            return false;
+        }
+        Upload upload = uploads.get(leader.id().topicPartition());
+        return upload == null || !upload.isOf(leader.kafkaLog()) || upload.isStalled(nowNanos);
     }
 
     /** Follows the upload of one log in one leader epoch. */

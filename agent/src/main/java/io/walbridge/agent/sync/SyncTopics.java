@@ -2,6 +2,7 @@
 package io.walbridge.agent.sync;
 
 import io.walbridge.agent.backup.BackupConfig;
+import io.walbridge.agent.broker.TopicPatterns;
 import io.walbridge.agent.broker.TopicRules;
 import io.walbridge.agent.worker.LogThrottle;
 import org.apache.kafka.common.config.ConfigException;
@@ -13,10 +14,8 @@ import java.util.Collections;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.BiFunction;
 import java.util.function.Supplier;
-import java.util.regex.Pattern;
 
 /**
  * The topics that walbridge.backup.sync.topics selects. Thread-safe.
@@ -25,8 +24,6 @@ import java.util.regex.Pattern;
  * configuration of the same change. A restarted RF=1 leader would otherwise commit its whole log before it knew the selection.
  */
 final class SyncTopics {
-    /** Bounds the remembered topics, which include the deleted ones. */
-    private static final int MAX_REMEMBERED = 100_000;
     /** The name of the resource that has the defaults of all brokers. */
     private static final String ALL_BROKERS = "";
 
@@ -37,11 +34,11 @@ final class SyncTopics {
     private final Supplier<Object> image;
     private final BiFunction<Object, String, String> dynamicValue;
     /** The value in the configuration that Kafka has applied. It counts if the metadata is unreadable, or has no valid value. */
-    private volatile List<Pattern> configured = List.of();
-    private volatile Selection selection = new Selection(null, List.of(), Map.of());
+    private volatile TopicPatterns configured = new TopicPatterns(List.of());
+    private volatile Selection selection = new Selection(null, Optional.empty(), Optional.empty(), configured);
 
-    /** The patterns as of one image, and their results by topic, so that no append evaluates a regular expression again. */
-    private record Selection(Object image, List<Pattern> patterns, Map<String, Boolean> results) {}
+    /** The dynamic value in one image, its patterns if it is valid, and the patterns that apply. */
+    private record Selection(Object image, Optional<String> stored, Optional<TopicPatterns> dynamic, TopicPatterns patterns) {}
 
     /**
      * @param image returns Kafka's ConfigurationsImage, which is replaced with each change
@@ -60,53 +57,46 @@ final class SyncTopics {
     }
 
     boolean isEmpty() {
-        return current().patterns().isEmpty();
+        return patterns().isEmpty();
     }
 
     /** Whether a topic is selected. Kafka's internal topics never are. */
     boolean contains(String topic) {
-        Selection current = current();
-        if (current.patterns().isEmpty() || topic.startsWith("__")) {
-            return false;
-        }
-        Boolean isSelected = current.results().get(topic);
-        if (isSelected == null) {
-            if (current.results().size() >= MAX_REMEMBERED) {
-                current.results().clear();
-            }
-            isSelected = TopicRules.matches(current.patterns(), topic);
-            current.results().put(topic, isSelected);
-        }
-        return isSelected;
+        TopicPatterns patterns = patterns();
+        return !topic.startsWith("__") && patterns.matches(topic);
     }
 
-    /** An OutOfMemoryError is no reason to use the applied value, which may still lack a topic. It reaches the caller. */
-    private Selection current() {
+    /**
+     * Returns the same object until the selection may have changed. An OutOfMemoryError is no reason to use the applied value, which may
+     * still lack a topic. It reaches the caller.
+     */
+    TopicPatterns patterns() {
         try {
             Selection known = selection;
-            return known.image() == image.get() ? known : update();
+            return known.image() == image.get() ? known.patterns() : update();
         } catch (RuntimeException | LinkageError e) {
             if (throttle.allows(this)) {
                 LOG.warn("Cannot read {} from the metadata; using the value that Kafka has applied", BackupConfig.SYNC_TOPICS, e);
             }
-            return new Selection(null, configured, new ConcurrentHashMap<>());
+            return configured;
         }
     }
 
-    private synchronized Selection update() {
+    /** An unchanged value keeps its patterns, so that no append evaluates them again after a change of another configuration. */
+    private synchronized TopicPatterns update() {
         Object latest = image.get();
         Optional<String> stored = Optional.ofNullable(dynamicValue.apply(latest, brokerId))
                 .or(() -> Optional.ofNullable(dynamicValue.apply(latest, ALL_BROKERS)));
         // A value that refers to a config provider is no valid list of patterns until Kafka has resolved it.
-        List<Pattern> patterns = stored.flatMap(SyncTopics::parse).orElse(configured);
-        selection = new Selection(latest, patterns, new ConcurrentHashMap<>());
-        return selection;
+        Optional<TopicPatterns> dynamic = stored.equals(selection.stored()) ? selection.dynamic() : stored.flatMap(SyncTopics::parse);
+        selection = new Selection(latest, stored, dynamic, dynamic.orElse(configured));
+        return selection.patterns();
     }
 
-    private static Optional<List<Pattern>> parse(Object value) {
+    private static Optional<TopicPatterns> parse(Object value) {
         try {
             Map<String, Object> property = Collections.singletonMap(BackupConfig.SYNC_TOPICS, value);
-            return Optional.of(TopicRules.patterns(property, BackupConfig.SYNC_TOPICS));
+            return Optional.of(new TopicPatterns(TopicRules.patterns(property, BackupConfig.SYNC_TOPICS)));
         } catch (ConfigException e) {
             return Optional.empty();
         }

@@ -349,6 +349,11 @@ public final class FakeBroker implements Broker {
         }
 
         @Override
+        public boolean isCurrent() {
+            return isStillLeader();
+        }
+
+        @Override
         public long logStartOffset() {
             synchronized (partition) {
                 return partition.logStart;

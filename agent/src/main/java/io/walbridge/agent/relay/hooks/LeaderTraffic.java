@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.relay.hooks;
 
+import io.walbridge.agent.broker.BrokerEvents;
 import io.walbridge.agent.broker.LogHooks;
 import io.walbridge.agent.broker.TopicRules;
 import io.walbridge.agent.hook.HookCallException;
@@ -13,12 +14,14 @@ import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.ConfigResource;
 
 import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.TreeMap;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicLong;
-import java.util.function.BiFunction;
 import java.util.function.Consumer;
 
 /**
@@ -28,32 +31,67 @@ import java.util.function.Consumer;
  * <p>Appending threads call {@link #recordAppend}. Only the router's thread calls the other methods.
  */
 public final class LeaderTraffic {
+    /** How often the quiet topics are sampled too. A follower can fall behind without an append, if it truncates its log. */
+    private static final Duration LIST_INTERVAL = Duration.ofSeconds(10);
+
     private final LogHooks hooks;
     private final RelayHooks relay;
     private final Object replicaManager;
     private final Consumer<TopicPartition> onTransactionMarker;
     /** The partitions that the latest sample has found. Only {@link #sample} adds entries. */
     private final Map<TopicPartition, PartitionState> partitions = new ConcurrentHashMap<>();
+    /** The topics of those partitions, by name. */
+    private List<Topic> topics = List.of();
+    /** What {@link #topics} was computed from, or null. */
+    private Origin origin;
+    private long listedAtNanos;
+
+    /** The number of applied metadata deltas, Kafka's TopicsImage and ConfigurationsImage, and the rules. */
+    private record Origin(long deltas, Object topicsImage, Object configsImage, Rules rules) {
+        boolean isSame(Origin other) {
+            return other != null && deltas == other.deltas && topicsImage == other.topicsImage && configsImage == other.configsImage
+                    && rules == other.rules;
+        }
+    }
+
+    /** Decides whether the operator has selected a topic. Its results never change. */
+    public interface Rules {
+        /** @param setting the topic's value of {@link TopicRules#TOPIC_KEY}, or null */
+        TopicRule resolve(String topic, Object setting);
+    }
 
     /** What is kept about one partition from one sample to the next. */
     private static final class PartitionState {
         /** The bytes that have been appended since the previous sample. */
         final AtomicLong bytes = new AtomicLong();
         final AtomicLong appends = new AtomicLong();
-        /** Whether the running sample has found the partition. The sample removes the partitions that it has not found. */
-        boolean isInSample;
     }
 
-    /**
-     * Collects the partitions of one topic during one sample.
-     *
-     * @param registrations Kafka's PartitionRegistrations, by partition
-     * @param followers by broker id
-     */
-    private record TopicSample(Map<?, ?> registrations, TopicTraffic.Builder traffic, Map<Integer, TopicFollower.Builder> followers) {
-        TopicTraffic build() {
-            followers.values().forEach(traffic::addFollowers);
-            return traffic.build();
+    /** @param kafkaPartition a kafka.cluster.Partition */
+    private record LedPartition(Object kafkaPartition, int id, PartitionState state, boolean expectsLeaderChange) {}
+
+    /** The partitions of one topic that this broker leads. */
+    private static final class Topic {
+        /** The fields that only the metadata and the rules change. */
+        final TopicTraffic description;
+        /** Kafka's PartitionRegistrations, by partition. */
+        final Map<?, ?> registrations;
+        final List<LedPartition> partitions = new ArrayList<>();
+        /** The latest sample if it has found no append and no follower that is behind, and otherwise null. */
+        TopicTraffic quietSample;
+
+        Topic(TopicTraffic description, Map<?, ?> registrations) {
+            this.description = description;
+            this.registrations = registrations;
+        }
+
+        boolean hasAppends() {
+            for (LedPartition partition : partitions) {
+                if (partition.state.appends.get() > 0) {
+                    return true;
+                }
+            }
+            return false;
         }
     }
 
@@ -87,90 +125,111 @@ public final class LeaderTraffic {
     /** Stops counting until the next {@link #sample}. */
     public void stop() {
         partitions.clear();
+        topics = List.of();
+        origin = null;
     }
 
     /**
-     * Returns the traffic since the previous call, ordered by topic name.
+     * Returns the traffic since the previous call, ordered by topic name. A quiet topic is read from Kafka only after a change.
      *
-     * @param rules returns the rule for a topic's name and its value of {@link TopicRules#TOPIC_KEY}, which may be null
      * @param maxLag a follower is lagging if it fails Kafka's ISR check with this value of replica.lag.time.max.ms
      */
-    public List<TopicTraffic> sample(BiFunction<String, Object, TopicRule> rules, Duration maxLag) {
-        return HookCallException.call(() -> sampleTopics(rules, maxLag));
+    public List<TopicTraffic> sample(Rules rules, Duration maxLag) {
+        return HookCallException.call(() -> {
+            listIfChanged(rules);
+            List<TopicTraffic> samples = new ArrayList<>(topics.size());
+            for (Topic topic : topics) {
+                samples.add(topic.quietSample != null && !topic.hasAppends() ? topic.quietSample : sampleTopic(topic, maxLag));
+            }
+            return samples;
+        });
     }
 
-    private List<TopicTraffic> sampleTopics(BiFunction<String, Object, TopicRule> rules, Duration maxLag) throws Throwable {
+    private void listIfChanged(Rules rules) throws Throwable {
+        long deltas = BrokerEvents.deltasApplied();
         // A topic's id and setting come from one metadata image, so a recreated topic cannot inherit its predecessor's rule.
         Object metadataCache = (Object) hooks.metadataCache.invokeExact(replicaManager);
         Object image = (Object) hooks.image.invokeExact(metadataCache);
-        Map<String, TopicSample> topics = new TreeMap<>();
-        for (PartitionState state : partitions.values()) {
-            state.isInSample = false;
+        Origin current = new Origin(deltas, (Object) hooks.topics.invokeExact(image), (Object) hooks.configs.invokeExact(image), rules);
+        long nowNanos = System.nanoTime();
+        if (!current.isSame(origin) || nowNanos - listedAtNanos >= LIST_INTERVAL.toNanos()) {
+            topics = listTopics(current);
+            origin = current;
+            listedAtNanos = nowNanos;
         }
+    }
 
+    private List<Topic> listTopics(Origin source) throws Throwable {
+        Map<String, Topic> byName = new TreeMap<>();
+        Set<TopicPartition> found = new HashSet<>();
         Object leaderPartitions = (Object) hooks.leaderPartitionsIterator.invokeExact(replicaManager);
         while ((boolean) hooks.hasNext.invokeExact(leaderPartitions)) {
             Object partition = (Object) hooks.next.invokeExact(leaderPartitions);
-            Object optionalLog = (Object) hooks.leaderLogIfLocal.invokeExact(partition);
             Object followers = (Object) hooks.remoteReplicas.invokeExact(partition);
-            boolean isLeader = (boolean) hooks.isDefined.invokeExact(optionalLog);
-            if (!isLeader || (boolean) hooks.isEmpty.invokeExact(followers)) {
+            if ((boolean) hooks.isEmpty.invokeExact(followers)) {
                 continue;
             }
             TopicPartition name = (TopicPartition) (Object) hooks.topicPartition.invokeExact(partition);
-            TopicSample topic = topics.get(name.topic());
-            if (topic == null) {
-                topic = newTopicSample(image, name.topic(), rules);
-                if (topic == null) {
-                    continue;
-                }
-                topics.put(name.topic(), topic);
+            Topic topic = byName.computeIfAbsent(name.topic(), key -> HookCallException.call(() -> newTopic(source, key)));
+            if (topic != null) {
+                Object registration = topic.registrations.get(name.partition());
+                boolean expectsLeaderChange = registration != null && assignmentOf(registration).expectsLeaderChange();
+                PartitionState state = partitions.computeIfAbsent(name, key -> new PartitionState());
+                topic.partitions.add(new LedPartition(partition, name.partition(), state, expectsLeaderChange));
+                found.add(name);
             }
-            sampleAppends(topic, name);
-            Object log = (Object) hooks.get.invokeExact(optionalLog);
-            sampleFollowers(topic, name.partition(), log, followers, maxLag);
         }
-
-        partitions.values().removeIf(state -> !state.isInSample);
-        return topics.values().stream().map(TopicSample::build).toList();
+        partitions.keySet().retainAll(found);
+        return List.copyOf(byName.values());
     }
 
     /** Returns null if the topic has been deleted. */
-    private TopicSample newTopicSample(Object image, String name, BiFunction<String, Object, TopicRule> rules) throws Throwable {
-        Object topicsImage = (Object) hooks.topics.invokeExact(image);
-        Object topicImage = (Object) hooks.topicByName.invokeExact(topicsImage, (Object) name);
+    private Topic newTopic(Origin source, String name) throws Throwable {
+        Object topicImage = (Object) hooks.topicByName.invokeExact(source.topicsImage, (Object) name);
         if (topicImage == null) {
             return null;
         }
         Uuid topicId = (Uuid) (Object) hooks.idOfTopic.invokeExact(topicImage);
-        Object configsImage = (Object) hooks.configs.invokeExact(image);
         Object resource = new ConfigResource(ConfigResource.Type.TOPIC, name);
-        Map<?, ?> settings = (Map<?, ?>) (Object) hooks.resourceConfig.invokeExact(configsImage, resource);
-        Map<?, ?> registrations = (Map<?, ?>) (Object) hooks.partitions.invokeExact(topicImage);
-        TopicTraffic.Builder traffic = TopicTraffic.newBuilder()
+        Map<?, ?> settings = (Map<?, ?>) (Object) hooks.resourceConfig.invokeExact(source.configsImage, resource);
+        TopicTraffic description = TopicTraffic.newBuilder()
                 .setName(name)
                 .setTopicId(ProtoMapping.bytes(topicId))
-                .setRule(rules.apply(name, settings.get(TopicRules.TOPIC_KEY)));
-        return new TopicSample(registrations, traffic, new TreeMap<>());
+                .setRule(source.rules.resolve(name, settings.get(TopicRules.TOPIC_KEY)))
+                .build();
+        return new Topic(description, (Map<?, ?>) (Object) hooks.partitions.invokeExact(topicImage));
     }
 
-    /** Moves a partition's counts to its topic. They are eligible for the relay unless the partition's leader is about to change. */
-    private void sampleAppends(TopicSample topic, TopicPartition name) throws Throwable {
-        PartitionState state = partitions.computeIfAbsent(name, key -> new PartitionState());
-        state.isInSample = true;
-        long bytes = state.bytes.getAndSet(0);
-        long appends = state.appends.getAndSet(0);
-        TopicTraffic.Builder traffic = topic.traffic;
+    private TopicTraffic sampleTopic(Topic topic, Duration maxLag) throws Throwable {
+        TopicTraffic.Builder traffic = topic.description.toBuilder();
+        Map<Integer, TopicFollower.Builder> followers = new TreeMap<>();
+        boolean isQuiet = true;
+        for (LedPartition partition : topic.partitions) {
+            isQuiet &= moveAppends(partition, traffic) == 0;
+            isQuiet &= sampleFollowers(partition, followers, maxLag);
+        }
+        followers.values().forEach(traffic::addFollowers);
+        TopicTraffic sample = traffic.build();
+        topic.quietSample = isQuiet && sample.getBytes() == 0 ? sample : null;
+        return sample;
+    }
+
+    /**
+     * Moves a partition's counts to its topic, and returns the number of its appends. They are eligible for the relay unless the
+     * partition's leader is about to change.
+     */
+    private static long moveAppends(LedPartition partition, TopicTraffic.Builder traffic) {
+        long appends = partition.state.appends.getAndSet(0); // It is read first, so that no bytes stay behind without an append.
+        long bytes = partition.state.bytes.getAndSet(0);
         traffic.setPartitions(traffic.getPartitions() + 1);
         traffic.setBytes(traffic.getBytes() + bytes);
-
-        Object registration = topic.registrations.get(name.partition());
-        if (registration != null && assignmentOf(registration).expectsLeaderChange()) {
-            traffic.addLeaderChangePartitions(name.partition());
+        if (partition.expectsLeaderChange) {
+            traffic.addLeaderChangePartitions(partition.id);
         } else {
             traffic.setEligibleBytes(traffic.getEligibleBytes() + bytes);
             traffic.setEligibleBatches(traffic.getEligibleBatches() + appends);
         }
+        return appends;
     }
 
     private Assignment assignmentOf(Object registration) throws Throwable {
@@ -182,33 +241,32 @@ public final class LeaderTraffic {
     }
 
     /**
-     * Adds the followers of one partition to its topic, and notes the followers that are lagging.
+     * Adds the followers of one partition to those of its topic, and notes the followers that are lagging, as Kafka's ISR check would.
      *
-     * @param replicas the Scala collection of the partition's remote replicas
+     * @return whether all followers have the whole log
      */
-    private void sampleFollowers(TopicSample topic, int partition, Object log, Object replicas, Duration maxLag) throws Throwable {
-        long logEndOffset = (long) hooks.logEndOffset.invokeExact(log);
+    private boolean sampleFollowers(LedPartition partition, Map<Integer, TopicFollower.Builder> followers, Duration maxLag) throws Throwable {
+        Object optionalLog = (Object) hooks.leaderLogIfLocal.invokeExact(partition.kafkaPartition);
+        if (!(boolean) hooks.isDefined.invokeExact(optionalLog)) {
+            return false; // The leader is changing.
+        }
+        long logEndOffset = (long) hooks.logEndOffset.invokeExact((Object) hooks.get.invokeExact(optionalLog));
         long nowMs = System.currentTimeMillis();
-        Object iterator = (Object) relay.iterator.invokeExact(replicas);
+        boolean areCaughtUp = true;
+        Object iterator = (Object) relay.iterator.invokeExact((Object) hooks.remoteReplicas.invokeExact(partition.kafkaPartition));
         while ((boolean) hooks.hasNext.invokeExact(iterator)) {
             Object replica = (Object) hooks.next.invokeExact(iterator);
             int brokerId = (int) relay.replicaId.invokeExact(replica);
-            TopicFollower.Builder follower =
-                    topic.followers.computeIfAbsent(brokerId, id -> TopicFollower.newBuilder().setBrokerId(id));
+            TopicFollower.Builder follower = followers.computeIfAbsent(brokerId, id -> TopicFollower.newBuilder().setBrokerId(id));
             follower.setPartitions(follower.getPartitions() + 1);
-            if (lagMs(replica, logEndOffset, nowMs) > maxLag.toMillis()) {
-                follower.addLaggingPartitions(partition);
+            Object state = (Object) relay.replicaState.invokeExact(replica);
+            if ((long) relay.replicaLogEnd.invokeExact(state) < logEndOffset) {
+                areCaughtUp = false;
+                if (nowMs - (long) relay.lastCaughtUpMs.invokeExact(state) > maxLag.toMillis()) {
+                    follower.addLaggingPartitions(partition.id);
+                }
             }
         }
-    }
-
-    /** Returns the time since a follower was last caught up, as Kafka's ISR check computes it. */
-    private long lagMs(Object replica, long leaderLogEndOffset, long nowMs) throws Throwable {
-        Object state = (Object) relay.replicaState.invokeExact(replica);
-        long followerLogEndOffset = (long) relay.replicaLogEnd.invokeExact(state);
-        if (followerLogEndOffset >= leaderLogEndOffset) {
-            return 0;
-        }
-        return nowMs - (long) relay.lastCaughtUpMs.invokeExact(state);
+        return areCaughtUp;
     }
 }
