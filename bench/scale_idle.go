@@ -91,7 +91,7 @@ func otherTopics(count int) string {
 	return strings.Join(names, ",")
 }
 
-// startIdle starts a cluster in which every partition has one record.
+// startIdle starts a cluster in which every partition without a follower has one record.
 func startIdle(t *trial, topics int, isStock bool) *idleBed {
 	bed, err := testbed.Start(t.ctx, testbed.Config{
 		Dir: t.tempDir(testbed.TmpfsDir()), Zones: 2, BucketOnlyZones: 1, Stock: isStock, NoProxies: true, Benchmark: true,
@@ -105,27 +105,26 @@ func startIdle(t *trial, topics int, isStock bool) *idleBed {
 	require.NoError(t, err)
 	defer client.Close()
 
-	const topicsPerRequest = 125
+	// Each change of a partition makes Kafka check the follower's whole fetch. So the replicated topics come in one request, and stay empty.
 	var records []*kgo.Record
-	request := kmsg.NewPtrCreateTopicsRequest()
-	request.TimeoutMillis = int32(idleTimeout.Milliseconds())
-	for i := range topics {
-		topic := kmsg.CreateTopicsRequestTopic{Topic: fmt.Sprintf("idle-%d", i), NumPartitions: -1, ReplicationFactor: -1}
-		replicas := []int32{1}
-		if i%5 < 3 {
-			replicas = []int32{1, 2}
+	create := func(count int, replicas ...int32) {
+		request := kmsg.NewPtrCreateTopicsRequest()
+		request.TimeoutMillis = int32(idleTimeout.Milliseconds())
+		for range count {
+			topic := kmsg.CreateTopicsRequestTopic{Topic: fmt.Sprintf("idle-%d", len(b.topics)), NumPartitions: -1, ReplicationFactor: -1}
+			for p := range int32(idlePartitionsPerTopic) {
+				topic.ReplicaAssignment = append(topic.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: p, Replicas: replicas})
+				if len(replicas) == 1 {
+					records = append(records, &kgo.Record{Topic: topic.Topic, Partition: p, Value: []byte("record")})
+				}
+			}
+			b.topics, request.Topics = append(b.topics, topic.Topic), append(request.Topics, topic)
 		}
-		for p := range int32(idlePartitionsPerTopic) {
-			topic.ReplicaAssignment = append(topic.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: p, Replicas: replicas})
-			records = append(records, &kgo.Record{Topic: topic.Topic, Partition: p, Value: []byte("record")})
-		}
-		b.topics = append(b.topics, topic.Topic)
-		if request.Topics = append(request.Topics, topic); len(request.Topics) == topicsPerRequest {
-			_, err := request.RequestWith(t.ctx, client) // awaitServing detects a missing topic.
-			require.NoError(t, err)
-			request.Topics = nil
-		}
+		_, err := request.RequestWith(t.ctx, client) // awaitServing detects a missing topic.
+		require.NoError(t, err)
 	}
+	create(topics*2/5, 1)
+	create(topics*3/5, 1, 2)
 	b.awaitServing(t)
 	require.NoError(t, client.ProduceSync(t.ctx, records...).FirstErr())
 	return b
