@@ -8,7 +8,7 @@ issues:
   max-same-issues: 0
 linters:
   default: standard # errcheck, govet, ineffassign, staticcheck, unused
-  enable: [depguard, errorlint, nilerr, nilnesserr, nolintlint]
+  enable: [depguard, errorlint, forbidigo, nilerr, nilnesserr, nolintlint]
   exclusions:
     rules:
       # Report shadowed errors, except in the self-contained `if err := f(); err != nil {`.
@@ -16,7 +16,10 @@ linters:
       - {linters: [govet], text: shadow, source: '^\s*if .*; err != nil \{'}
       - {linters: [errcheck], source: '^\s*(defer .*(Close\(|os\.Remove)|<-\w+$)'}
       - {linters: [errcheck], path: _test\.go, source: 'Close\(|^\s*for .*range '}
+      - {linters: [forbidigo], path: '_test\.go$|test/|^(bench|docs|integration|tools)/'}
   settings:
+    forbidigo:
+      forbid: [{pattern: '^(os|root)\.ReadFile$', msg: 'use package inputfile, which limits the size'}]
     errcheck:
       exclude-functions: [fmt.Fprint, fmt.Fprintf, fmt.Fprintln]
     govet:
@@ -66,6 +69,7 @@ linters:
             - github.com/walbridge/walbridge/internal/backoff
             - github.com/walbridge/walbridge/internal/feature
             - github.com/walbridge/walbridge/internal/human
+            - github.com/walbridge/walbridge/internal/inputfile
             - github.com/walbridge/walbridge/internal/shell
             - github.com/walbridge/walbridge/internal/sim
             - github.com/walbridge/walbridge/internal/sleep
@@ -115,6 +119,7 @@ linters:
             - github.com/walbridge/walbridge/backends/internal
             - github.com/walbridge/walbridge/backends/latency
             - github.com/walbridge/walbridge/internal/backoff
+            - github.com/walbridge/walbridge/internal/inputfile
             - github.com/walbridge/walbridge/internal/sleep
           deny:
             - {pkg: github.com/walbridge/walbridge, desc: a backend or decorator depends only on the Bucket interface}

@@ -9,6 +9,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/azidentity"
 
 	"github.com/walbridge/walbridge/backends/internal/credfile"
+	"github.com/walbridge/walbridge/internal/inputfile"
 )
 
 // certificateVariable is the environment variable with the path of a service principal's certificate. The SDK reads
@@ -19,7 +20,7 @@ const certificateVariable = "AZURE_CLIENT_CERTIFICATE_PATH"
 // file changes.
 func startDefaultChain(ctx context.Context, o azcore.ClientOptions, log *slog.Logger) (*tokenRefresher, error) {
 	path := os.Getenv(certificateVariable)
-	loaded, _ := os.ReadFile(path) // The chain reports the error if it needs the file.
+	loaded, _ := inputfile.Read(path, inputfile.Settings) // The chain reports the error if it needs the file.
 	options := &azidentity.DefaultAzureCredentialOptions{ClientOptions: o}
 	chain, err := azidentity.NewDefaultAzureCredential(options)
 	if err != nil {

@@ -3,11 +3,12 @@ package kafkaclient
 import (
 	"errors"
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/walbridge/walbridge/internal/inputfile"
 )
 
 // JAAS is Java's format for login credentials. A Kafka client reads it either from the key sasl.jaas.config, which
@@ -79,7 +80,7 @@ var systemProperty = regexp.MustCompile(`\$\{[^}]*\}`)
 
 // readJAASFile returns the modules of the KafkaClient section, with ${name} replaced by system properties.
 func readJAASFile(file string, system map[string]string) ([]loginModule, error) {
-	content, err := os.ReadFile(file)
+	content, err := inputfile.Read(file, inputfile.Settings)
 	if err != nil {
 		return nil, err
 	}

@@ -9,12 +9,13 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
+
+	"github.com/walbridge/walbridge/internal/inputfile"
 )
 
 const (
@@ -76,7 +77,7 @@ func (s *settings) tokenSource(login map[string]string) (tokenSource, error) {
 	case "file":
 		path := cmp.Or(endpoint.Path, endpoint.Opaque) // A relative path, as in file:token.txt, is opaque.
 		return func(context.Context) (string, error) {
-			token, readErr := os.ReadFile(path)
+			token, readErr := inputfile.Read(path, inputfile.Settings)
 			return trim(string(token)), readErr
 		}, nil
 	default:

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"golang.org/x/text/encoding/charmap"
+
+	"github.com/walbridge/walbridge/internal/inputfile"
 )
 
 // settings holds the keys of a client.properties. A value may contain variables, which config providers resolve
@@ -26,7 +28,7 @@ type settings struct {
 }
 
 func loadSettings(file string) (*settings, error) {
-	content, err := os.ReadFile(file)
+	content, err := inputfile.Read(file, inputfile.Settings)
 	if err != nil {
 		return nil, err
 	}
@@ -168,7 +170,7 @@ func readAllowedFile(path, allowedPaths string) (string, error) {
 	if len(allowed) > 0 && !slices.ContainsFunc(allowed, containsFile) {
 		return "", errors.New("the path is outside the provider's allowed.paths")
 	}
-	content, err := os.ReadFile(path)
+	content, err := inputfile.Read(path, inputfile.Settings)
 	return string(content), err
 }
 

@@ -8,11 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/walbridge/walbridge/internal/inputfile"
 	"github.com/walbridge/walbridge/internal/kafkaclient/keystore"
 )
 
@@ -154,7 +154,7 @@ func (s *settings) readStoreFile(prefix string) (*store, error) {
 	if path == "" {
 		return nil, nil
 	}
-	data, err := os.ReadFile(path)
+	data, err := inputfile.Read(path, inputfile.Settings)
 	if err != nil {
 		return nil, fmt.Errorf("%s.location: %w", prefix, err)
 	}
@@ -189,7 +189,7 @@ func (s *settings) findTruststore() (*store, error) {
 	if s.system[pathProperty] == "" {
 		return nil, nil
 	}
-	data, err := os.ReadFile(s.system[pathProperty])
+	data, err := inputfile.Read(s.system[pathProperty], inputfile.Settings)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", origin, err)
 	}

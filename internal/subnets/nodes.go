@@ -7,6 +7,8 @@ import (
 	"io"
 	"net/netip"
 	"slices"
+
+	"github.com/walbridge/walbridge/internal/inputfile"
 )
 
 // The labels of a Kubernetes node that name its zone.
@@ -16,9 +18,6 @@ const (
 	// ZoneIDLabel has an AZ ID such as use1-az4. Only nodes on AWS have this label.
 	ZoneIDLabel = "topology.k8s.aws/zone-id"
 )
-
-// maxNodeListBytes limits the input. A node takes about 20 KB, and Kubernetes supports 5,000 nodes.
-const maxNodeListBytes = 512 << 20
 
 // nodeList has the fields that we use of the output of `kubectl get nodes -o json`.
 type nodeList struct {
@@ -58,7 +57,7 @@ type Nodes struct {
 // host's network, or if the node masquerades the pod's traffic.
 func ReadNodes(r io.Reader, zoneLabel string) (Nodes, error) {
 	var list nodeList
-	err := json.NewDecoder(io.LimitReader(r, maxNodeListBytes)).Decode(&list)
+	err := json.NewDecoder(inputfile.NewReader(r, "it", inputfile.Nodes)).Decode(&list)
 	if errors.Is(err, io.EOF) {
 		return Nodes{}, errors.New("the input is empty")
 	}

@@ -9,9 +9,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 
+	"github.com/walbridge/walbridge/internal/inputfile"
 	"github.com/walbridge/walbridge/report/ledger"
 	"github.com/walbridge/walbridge/report/plan"
 )
@@ -30,7 +30,7 @@ func JSON(w io.Writer, r *plan.Report) error {
 // Load reads a file that [JSON] has written. Its errors include the path.
 func Load(path string) (*plan.Report, error) {
 	const remedy = "create the file with walbridge savings --output json"
-	content, err := os.ReadFile(path)
+	content, err := inputfile.Read(path, inputfile.Large)
 	if err != nil {
 		return nil, err
 	}

@@ -10,12 +10,22 @@ import (
 	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
+
+	"github.com/walbridge/walbridge/internal/inputfile"
+)
+
+const (
+	// maxTokens limits a file's keys, values and punctuation, because the time to parse and check them grows with their square. A file with
+	// every key has about 200.
+	maxTokens = 2000
+	// maxDecodeErrors limits the unknown keys and malformed values that are reported, because each takes another pass.
+	maxDecodeErrors = 20
 )
 
 // Load reads and validates a file, with overrides from the environment. The error has one line per invalid key, with
 // its position and valid values. checkZone must validate a bucket URL without I/O.
 func Load(path string, checkZone func(zoneURL string) error) (*Config, error) {
-	b, err := os.ReadFile(path)
+	b, err := inputfile.Read(path, inputfile.YAML)
 	if err != nil {
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
@@ -29,6 +39,9 @@ func Parse(path string, b []byte, environ []string, checkZone func(zoneURL strin
 		pos := tokens[i].Position
 		return nil, fmt.Errorf("%s:%d:%d: YAML tags, anchors and aliases are not supported; quote a value that starts with !, & or *",
 			path, pos.Line, pos.Column)
+	}
+	if len(slices.DeleteFunc(slices.Clone(tokens), func(t *token.Token) bool { return t.Type == token.CommentType })) > maxTokens {
+		return nil, fmt.Errorf("%s has far more keys and values than a daemon's configuration; check that it is the right file", path)
 	}
 	file, err := parser.ParseBytes(b, 0)
 	if err != nil {
@@ -112,6 +125,9 @@ func (v *validator) decode() (*Config, error) {
 		}
 		keyErr := explain(v.path, v.file, err)
 		v.errs = append(v.errs, keyErr)
+		if len(v.errs) == maxDecodeErrors {
+			return nil, fmt.Errorf("%w\n%s: stopped after %d errors", v.err(), v.path, maxDecodeErrors)
+		}
 		if keyErr.node == nil || !removeKey(v.file, keyErr.node) {
 			return nil, v.err()
 		}

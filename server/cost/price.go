@@ -8,11 +8,12 @@ package cost
 import (
 	"fmt"
 	"math"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/goccy/go-yaml"
+
+	"github.com/walbridge/walbridge/internal/inputfile"
 )
 
 // Item is a quantity that a cloud charges for.
@@ -149,7 +150,7 @@ func (p Prices) assumeMissing(reference Prices) {
 // Replace overrides prices with those in a YAML file, which has lines such as "cross_az_gb: 0.015". Its errors include
 // the path. After an error, some of the prices may have been replaced.
 func (p Prices) Replace(path string) error {
-	content, err := os.ReadFile(path)
+	content, err := inputfile.Read(path, inputfile.YAML)
 	if err != nil {
 		return err
 	}

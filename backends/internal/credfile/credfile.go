@@ -5,8 +5,9 @@ import (
 	"bytes"
 	"context"
 	"log/slog"
-	"os"
 	"time"
+
+	"github.com/walbridge/walbridge/internal/inputfile"
 )
 
 const (
@@ -31,7 +32,7 @@ func Watch(ctx context.Context, path string, loaded []byte, log *slog.Logger, re
 			return
 		case <-tick.C:
 		}
-		content, err := os.ReadFile(path)
+		content, err := inputfile.Read(path, inputfile.Settings)
 		hasChanged := err == nil && !bytes.Equal(content, loaded)
 		if hasChanged {
 			reloadCtx, cancel := context.WithTimeout(ctx, reloadTimeout)

@@ -3,12 +3,14 @@ package doctor
 import (
 	"archive/zip"
 	"bufio"
+	"bytes"
 	"cmp"
 	"errors"
 	"io/fs"
 	"strings"
 
 	"github.com/walbridge/walbridge/internal/feature"
+	"github.com/walbridge/walbridge/internal/inputfile"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
@@ -62,11 +64,14 @@ func (ck *checker) checkAgentVersion(status *walbridgev1.GetStatusResponse) {
 
 // jarVersion returns the Implementation-Version in a jar's manifest.
 func jarVersion(path string) (string, error) {
-	jar, err := zip.OpenReader(path)
+	content, err := inputfile.Read(path, inputfile.Large)
 	if err != nil {
 		return "", err
 	}
-	defer jar.Close()
+	jar, err := zip.NewReader(bytes.NewReader(content), int64(len(content)))
+	if err != nil {
+		return "", err
+	}
 	manifest, err := jar.Open("META-INF/MANIFEST.MF")
 	if err != nil {
 		return "", errors.New("it has no readable manifest") // Callers take fs.ErrNotExist for an absent jar.

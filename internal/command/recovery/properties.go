@@ -3,10 +3,10 @@ package recovery
 import (
 	"cmp"
 	"fmt"
-	"os"
 	"strconv"
 	"strings"
 
+	"github.com/walbridge/walbridge/internal/inputfile"
 	"github.com/walbridge/walbridge/internal/kafkaclient"
 )
 
@@ -48,7 +48,7 @@ func ReadServerProperties(path string) (ServerProperties, error) {
 
 // readProperties reads a file in the syntax of java.util.Properties.
 func readProperties(path string) (map[string]string, error) {
-	text, err := os.ReadFile(path)
+	text, err := inputfile.Read(path, inputfile.Settings)
 	if err != nil {
 		return nil, err
 	}

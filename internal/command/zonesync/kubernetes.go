@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/walbridge/walbridge/internal/inputfile"
 	"github.com/walbridge/walbridge/internal/subnets"
 )
 
@@ -48,11 +49,11 @@ func NewKubernetes(accountDir, selector string) (Kubernetes, error) {
 
 // ListNodes takes each node's zone from the given label. Each call reads the credentials again, because Kubernetes rotates them.
 func (k Kubernetes) ListNodes(ctx context.Context, zoneLabel string) (subnets.Nodes, error) {
-	token, err := os.ReadFile(filepath.Join(k.accountDir, "token"))
+	token, err := inputfile.Read(filepath.Join(k.accountDir, "token"), inputfile.Settings)
 	if err != nil {
 		return subnets.Nodes{}, fmt.Errorf("the pod has no service account token: %w", err)
 	}
-	authority, err := os.ReadFile(filepath.Join(k.accountDir, "ca.crt"))
+	authority, err := inputfile.Read(filepath.Join(k.accountDir, "ca.crt"), inputfile.Settings)
 	if err != nil {
 		return subnets.Nodes{}, err
 	}

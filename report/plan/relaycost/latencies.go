@@ -4,11 +4,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 
 	"github.com/walbridge/walbridge/backends/latency"
+	"github.com/walbridge/walbridge/internal/inputfile"
 	"github.com/walbridge/walbridge/server/cost"
 )
 
@@ -36,7 +36,7 @@ type TrialConditions struct {
 
 // Load reads and validates a file. Its errors include the path.
 func (l *Latencies) Load(path string) error {
-	content, err := os.ReadFile(path)
+	content, err := inputfile.Read(path, inputfile.Settings)
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/walbridge/walbridge/internal/inputfile"
 	"github.com/walbridge/walbridge/server/format/recordbatch"
 )
 
@@ -162,7 +163,7 @@ func (b *Broker) checkContent(dir string) error {
 		return err
 	}
 	defer root.Close()
-	properties, err := root.ReadFile(markerFile)
+	properties, err := inputfile.ReadIn(root, markerFile, inputfile.Settings)
 	switch {
 	case string(properties) == b.properties():
 		return nil

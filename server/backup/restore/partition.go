@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/walbridge/walbridge/internal/inputfile"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/format/recordbatch"
@@ -207,7 +208,7 @@ func (w *Writer) open(l *Log) (*segmentWriter, error) {
 	root := w.roots[l.Dir]
 	if w.resume {
 		dir := l.partialName()
-		metadata, _ := root.ReadFile(filepath.Join(l.String(), metadataFile))
+		metadata, _ := inputfile.ReadIn(root, filepath.Join(l.String(), metadataFile), inputfile.Settings)
 		if string(metadata) == l.metadata() { // Otherwise the partition is unfinished, or its topic was recreated.
 			dir = l.String()
 		}
