@@ -24,14 +24,13 @@ func scaleRecoveryPart(t *trial) (rows []Row) {
 		times["small_replay_s/1_partition"] = three + ", 1 partition each"
 		times["small_replay_s/1000_partitions"] = three + ", 1,000 partitions each"
 		times["small_replay_s/10000_partitions"] = three + ", 10,000 partitions each"
+		for _, name := range []string{"small_replay_s", "small_restore_s"} {
+			name += "/without_archive"
+			rows = append(rows, Row{Name: name, Unit: "s", Value: results.value(name), Note: "the same with all windows on S3 Express"})
+		}
 	}
 	for name, note := range times {
 		rows = append(rows, Row{Name: name, Unit: "s", Value: results.value(name), Floor: results.value(name + ".floor"), Note: note})
-	}
-	for _, name := range []string{"small_replay_s", "small_restore_s"} {
-		rows = append(rows, Row{
-			Name: name + "/without_archive", Unit: "s", Value: results.value(name + ".without_archive"), Note: "all windows on S3 Express",
-		})
 	}
 	rows = append(rows, Row{Name: "kip_verify_heap_mib", Unit: "MiB", Value: results.value("kip_verify_s.heap_mib"), Note: "live heap"})
 	for i := range rows {

@@ -46,19 +46,22 @@ type recoveryCase struct {
 	partitions     int
 	brokers, hosts int32
 	days           int
-	// sampleMinutes is the largest number of each broker's archived windows that is simulated.
+	// sampleMinutes is the largest number of each broker's windows that is simulated.
 	sampleMinutes int
+	hasArchive    bool
 }
 
 var recoveryCases = []recoveryCase{
-	{"small_replay_s/1_partition", replayBusy, 2, smallTopic, 1, 3, 3, 8, 1440},
-	{"small_replay_s", replayBusy, 2, smallTopic, 100, 3, 3, 8, 1440},
-	{"small_restore_s", restoreBusy, 1, smallTopic, 100, 3, 1, 8, 2880},
-	{"kip_small_replay_s", replayBusy, 2, smallTopic, 100, 90, 12, 7, 360},
-	{"kip_tb_replay_s", replayBusy, 2, mediumTopic, 100, 90, 90, 7, 32},
-	{"kip_verify_s", verifyBusy, 0, "", 100, 90, 90, 7, 360},
-	{"small_replay_s/1000_partitions", replayBusy, 2, smallTopic, 1000, 3, 3, 8, 720},
-	{"small_replay_s/10000_partitions", replayBusy, 2, smallTopic, 10_000, 3, 3, 8, 160},
+	{"small_replay_s/1_partition", replayBusy, 2, smallTopic, 1, 3, 3, 8, 1440, true},
+	{"small_replay_s", replayBusy, 2, smallTopic, 100, 3, 3, 8, 1440, true},
+	{"small_restore_s", restoreBusy, 1, smallTopic, 100, 3, 1, 8, 2880, true},
+	{"small_replay_s/without_archive", replayBusy, 2, smallTopic, 100, 3, 3, 8, 64, false},
+	{"small_restore_s/without_archive", restoreBusy, 1, smallTopic, 100, 3, 1, 8, 192, false},
+	{"kip_small_replay_s", replayBusy, 2, smallTopic, 100, 90, 12, 7, 360, true},
+	{"kip_tb_replay_s", replayBusy, 2, mediumTopic, 100, 90, 90, 7, 32, true},
+	{"kip_verify_s", verifyBusy, 0, "", 100, 90, 90, 7, 360, true},
+	{"small_replay_s/1000_partitions", replayBusy, 2, smallTopic, 1000, 3, 3, 8, 720, true},
+	{"small_replay_s/10000_partitions", replayBusy, 2, smallTopic, 10_000, 3, 3, 8, 160, true},
 }
 
 // TestBusyBrokers measures the commands in virtual time, in which only the buckets, the network and the target cluster take time. The
@@ -68,7 +71,7 @@ var recoveryCases = []recoveryCase{
 func TestBusyBrokers(t *testing.T) {
 	var minute *busyMinute
 	for _, c := range recoveryCases {
-		if testing.Short() && c.partitions != 100 {
+		if testing.Short() && strings.Contains(c.name, "/") {
 			continue
 		}
 		if testing.Short() {
@@ -85,38 +88,46 @@ func TestBusyBrokers(t *testing.T) {
 	}
 }
 
-// measure reports the time for the archive and for the last hour, which is in the zonal buckets.
+// measure extends the line through two samples to the whole backup.
 func (c recoveryCase) measure(t *testing.T, minute *busyMinute) {
-	backupOf := func(brokers int32, minutes int, isArchived bool) *busyBackup {
-		return &busyBackup{
-			busyMinute: minute, brokers: brokers, hosts: min(c.hosts, brokers), topic: c.topic, hasAllTopics: c.topic == "",
-			minutes: minutes, isArchived: isArchived,
-		}
+	shortMinutes := c.sampleMinutes / 4
+	short := c.run(t, c.backupOf(minute, c.brokers, shortMinutes, c.hasArchive))
+	long := c.run(t, c.backupOf(minute, c.brokers, c.sampleMinutes, c.hasArchive))
+	t.Logf("an archived minute has %d objects; the samples are %+v and %+v", len(minute.archived.objects), short, long)
+	perMinute := func(short, long float64) float64 { return (long - short) / float64(c.sampleMinutes-shortMinutes) }
+	remainingMinutes := float64(c.days*minutesPerDay - c.sampleMinutes)
+	secondsPerMinute := perMinute(short.seconds, long.seconds)
+	var lastHour float64
+	if c.hasArchive {
+		requestsPerMinute := perMinute(float64(short.requests), float64(long.requests))
+		// A window takes a listing and its summary. In each pass, a window with the topic takes a listing, the indexes of one or two
+		// objects, and its sections. A large index takes two reads.
+		require.LessOrEqual(t, requestsPerMinute, float64(2*int(c.brokers)+7*c.passes*int(c.hosts)))
+		// The short sample hides some of its requests within its fixed time.
+		secondsPerMinute = max(secondsPerMinute, requestsPerMinute/quorum.RegionalReadsPerSecond)
+		lastHour = c.lastHourSeconds(t, minute)
+		t.Attr(c.name+".floor", fmt.Sprint(c.floor(minute)))
 	}
-	short, long := c.run(t, backupOf(c.brokers, c.sampleMinutes/8, true)), c.run(t, backupOf(c.brokers, c.sampleMinutes, true))
-	addedMinutes := float64(c.sampleMinutes - c.sampleMinutes/8)
-	archivedMinutes := float64(c.days*minutesPerDay) - zonalAge.Minutes()
-	extrapolate := func(short, long float64) float64 {
-		return long + (long-short)/addedMinutes*(archivedMinutes-float64(c.sampleMinutes))
-	}
+	t.Attr(c.name, fmt.Sprint(long.seconds+remainingMinutes*secondsPerMinute+lastHour))
+	t.Attr(c.name+".heap_mib", fmt.Sprint(long.peakMiB+remainingMinutes*perMinute(short.indexMiB, long.indexMiB)))
+}
 
-	// A window takes a listing and its summary. In each pass, a window with the topic takes a listing, one or two indexes, and the sections.
-	requestsPerMinute := float64(long.requests-short.requests) / addedMinutes
-	require.LessOrEqual(t, requestsPerMinute, float64(2*int(c.brokers)+6*c.passes*int(c.hosts)))
-
-	// The zonal sample is scaled as a whole, which also multiplies its fixed time. Brokers without the topic add almost nothing.
-	zonalBrokers, zonalMinutes := min(c.brokers, 3), sim.Size(3, 8)
+// lastHourSeconds returns the time for the windows that are not archived yet. It scales up one sample with its fixed time, which makes
+// it an overestimate. It omits the brokers without the topic.
+func (c recoveryCase) lastHourSeconds(t *testing.T, minute *busyMinute) float64 {
+	brokers, minutes := min(c.brokers, 3), sim.Size(3, 8)
 	if c.passes == 0 {
-		zonalBrokers, zonalMinutes = min(c.brokers, 6), sim.Size(3, int(zonalAge.Minutes()))
+		brokers, minutes = min(c.brokers, 6), sim.Size(3, int(zonalAge.Minutes()))
 	}
-	zonal := c.run(t, backupOf(zonalBrokers, zonalMinutes, false))
-	zonalSeconds := zonal.seconds * zonalAge.Minutes() / float64(zonalMinutes) * float64(c.hosts) / float64(min(c.hosts, zonalBrokers))
+	backup := c.backupOf(minute, brokers, minutes, false)
+	return c.run(t, backup).seconds * zonalAge.Minutes() / float64(minutes) * float64(c.hosts) / float64(backup.hosts)
+}
 
-	t.Logf("%d archived objects, %.1f requests per minute; samples: %+v %+v %+v", len(minute.archived.objects), requestsPerMinute, short, long, zonal)
-	t.Attr(c.name, fmt.Sprint(extrapolate(short.seconds, long.seconds)+zonalSeconds))
-	t.Attr(c.name+".without_archive", fmt.Sprint(zonalSeconds/zonalAge.Minutes()*float64(c.days*minutesPerDay)))
-	t.Attr(c.name+".floor", fmt.Sprint(c.floor(minute)))
-	t.Attr(c.name+".heap_mib", fmt.Sprint(long.peakMiB-long.indexMiB+extrapolate(short.indexMiB, long.indexMiB)))
+func (c recoveryCase) backupOf(minute *busyMinute, brokers int32, minutes int, isArchived bool) *busyBackup {
+	return &busyBackup{
+		busyMinute: minute, brokers: brokers, hosts: min(c.hosts, brokers), topic: c.topic, hasAllTopics: c.topic == "",
+		minutes: minutes, isArchived: isArchived,
+	}
 }
 
 // floor returns the seconds for one request per window, and one more in each pass if the window has the topic. If the transfer of the
@@ -144,6 +155,9 @@ func (c recoveryCase) run(t *testing.T, backup *busyBackup) (s sample) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(replayStart))
 		zones := backup.open(t)
+		if !c.hasArchive {
+			zones = zones[:3]
+		}
 		before, start := liveHeapMiB(), time.Now()
 		var indexed sync.Once
 		configure := func(job *Job) {
