@@ -278,7 +278,7 @@ func describeBatches(e *framev1.Entry, baseOffset int64, section []byte) {
 }
 
 // flush writes the pending sections as new objects. The smallest partitions stay pending, up to waitingBytes in all, so that a small
-// partition is in few objects however many the large ones fill (ADR 21). The caller must hold o.mu, unless all reads have ended.
+// partition is in few objects however many the large ones fill (ADR 24). The caller must hold o.mu, unless all reads have ended.
 func (o *output) flush(ctx context.Context, waitingBytes int64) error {
 	merged, err := o.written.merge(o.pending)
 	o.pending = nil
