@@ -15,12 +15,17 @@ var secretPattern = regexp.MustCompile(`(?i)` + strings.Join([]string{
 	// These parameters are not secret. They have no group, and only keep the next alternatives from matching.
 	`(?:kms_key|role_arn|meta\.[\w-]+)=[^&#]*`,
 	// The value of a parameter or a setting whose name suggests a secret.
-	`(?:secret|key|sig|signature|token|password|credential|external_id)(?:=|: )([^&]+)`,
+	`(?:secret|key|sig|signature|token|password|credential|external_id)(?:=|: |` + encoded("3D") + `)([^&]+)`,
 	// The password in user:password@host. It can contain slashes, as an AWS secret key does.
 	`:(/?[^/?#][^?#]*)@`,
+	// The same in a parameter that is percent-encoded.
+	`(?::|` + encoded("3A") + `)([^?&]+)` + encoded("40"),
 	// The fragment, which can be the rest of a secret that contains a #.
 	`#(.+)`,
 }, "|"))
+
+// encoded matches a character that is percent-encoded once or more, as in the URL of an endpoint within a bucket's URL.
+func encoded(hexadecimal string) string { return `%(?:25)*` + hexadecimal }
 
 // capturedSecret returns the secret in a submatch of secretPattern, or "". At most one of its groups is not empty.
 func capturedSecret(submatch []string) string {

@@ -110,8 +110,9 @@ func (o *Options) validate() error {
 	}
 	if o.Endpoint != "" {
 		u, err := url.Parse(o.Endpoint)
-		if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" {
-			return fmt.Errorf("endpoint %q: must be http://host:port or https://host:port", o.Endpoint)
+		if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" || u.User != nil || u.RawQuery != "" {
+			// The message omits the value, which can have a secret.
+			return errors.New("endpoint: must be http://host:port or https://host:port, without a user or a query")
 		}
 	}
 	return nil
