@@ -41,7 +41,7 @@ func parse(zoneURL string) (Options, error) {
 		if key != "mode" {
 			return Options{}, fmt.Errorf("parameter %s=%s: must be mode=zonal or mode=regional", key, value)
 		}
-		o.Mode = Mode(value)
+		o.Mode = Mode(strings.ToLower(value))
 	}
 	_, err = o.withDefaults() // Only validate: the caller may still change the options.
 	return o, err

@@ -29,7 +29,7 @@ func (f *cloudFlag) Type() string { return "list" }
 
 func (f *cloudFlag) Set(text string) error {
 	f.text = text
-	for word := range strings.SplitSeq(text, ",") {
+	for word := range strings.SplitSeq(strings.ToLower(text), ",") {
 		switch word {
 		case "msk":
 			f.platform = cluster.ManagedPlatform("Amazon MSK")

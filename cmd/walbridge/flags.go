@@ -180,6 +180,7 @@ func (f *outputFormat) addFlag(cmd *cobra.Command) {
 }
 
 func (f *outputFormat) Set(text string) error {
+	text = strings.ToLower(text)
 	if text != "text" && text != "json" {
 		return errors.New("must be text or json")
 	}

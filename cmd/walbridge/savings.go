@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -95,6 +96,7 @@ those of the relay's buckets. They apply to zonal buckets, unless you pass --buc
 }
 
 func (o *savingsOptions) validate(cmd *cobra.Command) error {
+	o.output, o.bucketClass = strings.ToLower(o.output), strings.ToLower(o.bucketClass)
 	isSet := cmd.Flags().Changed
 	switch {
 	case render.Formats[o.output] == nil:

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
@@ -66,11 +67,23 @@ func Parse(path string, b []byte, environ []string, checkZone func(zoneURL strin
 	if c.Quorum == 0 {
 		c.Quorum = len(c.Zones)/2 + 1
 	}
+	c.foldCase()
 	v.checkConfig(c)
 	if err := v.err(); err != nil {
 		return nil, err
 	}
 	return c, nil
+}
+
+// foldCase replaces each value that names one of a few choices with that choice, if they differ only in case.
+func (c *Config) foldCase() {
+	c.Log.Level = strings.ToLower(c.Log.Level)
+	c.Log.Format = strings.ToLower(c.Log.Format)
+	for _, z := range c.Zones {
+		if strings.EqualFold(z.Name, c.LocalZone) {
+			c.LocalZone = z.Name
+		}
+	}
 }
 
 // isUnsupported reports whether a token is a tag, an anchor or an alias. No key needs them. The YAML library ignores some

@@ -12,6 +12,7 @@ import (
 )
 
 // Duration is a time.Duration in Go's notation: 10ms, 2s, 1h30m. A number without a unit is an error.
+// So is a unit in capitals, because 6M could mean months.
 type Duration time.Duration
 
 // UnmarshalYAML implements yaml.NodeUnmarshaler.
@@ -27,7 +28,7 @@ func (d *Duration) UnmarshalYAML(node ast.Node) error {
 
 func (d Duration) String() string { return time.Duration(d).String() }
 
-// Bytes is a size: a number with the unit B, KiB, MiB or GiB.
+// Bytes is a size: a number with the unit B, KiB, MiB or GiB, in any case.
 type Bytes int64
 
 // byteUnits lists the units, largest first. B must be last, because it is a suffix of the other names.
@@ -46,7 +47,7 @@ func (b *Bytes) UnmarshalYAML(node ast.Node) error {
 
 func (b *Bytes) parse(text string) error {
 	for _, u := range byteUnits {
-		number, ok := strings.CutSuffix(text, u.name)
+		number, ok := strings.CutSuffix(strings.ToLower(text), strings.ToLower(u.name))
 		if !ok {
 			continue
 		}
