@@ -142,6 +142,28 @@ func TestPodMonitorsSelectWorkloads(t *testing.T) {
 	}
 }
 
+// Only pods with Prometheus's label, in named namespaces, can connect to the exporter.
+func TestExporterAdmitsOnlyPrometheus(t *testing.T) {
+	var policy networkingv1.NetworkPolicy
+	var exporter appsv1.Deployment
+	for _, resource := range build(t, filepath.Join(examples, "exporter")).Resources() {
+		if target := map[string]any{"NetworkPolicy": &policy, "Deployment": &exporter}[resource.GetKind()]; target != nil {
+			require.NoError(t, yaml.Unmarshal([]byte(resource.MustYaml()), target))
+		}
+	}
+	require.Len(t, policy.Spec.Ingress, 1)
+	assert.Equal(t, exporter.Spec.Template.Labels, policy.Spec.PodSelector.MatchLabels)
+	rule := policy.Spec.Ingress[0]
+	assert.Equal(t, exporter.Spec.Template.Spec.Containers[0].Ports[0].Name, rule.Ports[0].Port.String())
+	require.NotEmpty(t, rule.From, "a rule without peers admits all")
+	for _, peer := range rule.From {
+		assert.Equal(t, map[string]string{"app.kubernetes.io/name": "prometheus"}, peer.PodSelector.MatchLabels)
+		if peer.NamespaceSelector != nil {
+			assert.Contains(t, peer.NamespaceSelector.MatchLabels, corev1.LabelMetadataName)
+		}
+	}
+}
+
 // A node pool's template.pod and template.kafkaContainer each replace those of the Kafka resource, so every mount must
 // have its volume in the pool.
 func TestStrimziPoolIsSelfContained(t *testing.T) {
