@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/walbridge/walbridge/internal/human"
+	"github.com/walbridge/walbridge/internal/shell"
 )
 
 const (
@@ -163,7 +163,7 @@ func (c groupCoverage) gaps() []string {
 func listGroups(ids []string) string {
 	var quoted []string
 	for _, id := range slices.Sorted(slices.Values(ids)) {
-		quoted = append(quoted, strconv.Quote(id))
+		quoted = append(quoted, shell.Name(id))
 	}
 	return human.List(quoted)
 }

@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 
 	"github.com/walbridge/walbridge/internal/inputfile"
@@ -81,11 +82,10 @@ func csvRow(kind, name, principal string, costs plan.Costs) []string {
 	return append(row, cell(costs.Basis, costs.Now), cell(costs.Basis, costs.After), strings.Join(costs.Biases, ", "))
 }
 
+// formulaStart matches the start of a formula in a cell. In many locales, a spreadsheet also starts a cell at each semicolon.
+var formulaStart = regexp.MustCompile(`(^|;)([\p{Z}"]*[=+@-])`)
+
 // csvText returns an untrusted name in a form that a spreadsheet does not run as a formula.
 func csvText(name string) string {
-	name = strings.TrimSpace(printable(name))
-	if strings.IndexAny(name, "=+-@") == 0 {
-		return "'" + name
-	}
-	return name
+	return formulaStart.ReplaceAllString(strings.TrimSpace(printable(name)), "$1'$2")
 }

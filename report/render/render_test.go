@@ -167,6 +167,17 @@ func TestHostileNamesAreHarmless(t *testing.T) {
 	require.Contains(t, rendered(t, "csv", r), "application,'=cmd")
 }
 
+// Where the list separator is a semicolon, a spreadsheet starts a cell at each one, even between the CSV's quotes.
+func TestCSVHasNoFormulaAfterASemicolon(t *testing.T) {
+	r := shop().report(t)
+	for _, name := range []string{"a;=f()", "a; +f()", `a;"@f()"`, "a;;-f()"} {
+		r.Bill.Applications[0].Name = name
+		csv := rendered(t, "csv", r)
+		require.Contains(t, csv, "f()")
+		require.NotRegexp(t, `;[ "]*[=+@-]`, csv)
+	}
+}
+
 // A command that the text breaks into several lines must give a shell the same arguments.
 func TestBrokenCommandsStillRun(t *testing.T) {
 	r := example{}.report(t)
