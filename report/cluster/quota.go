@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Quotas describes a cluster's consumer_byte_rate quotas. They matter because such a quota applies to each broker
+// Quotas describes a cluster's quotas that limit consumers. They matter because such a quota applies to each broker
 // separately. A consumer that the replica selector redirects reads from fewer brokers, and so loses part of its allowance.
 type Quotas struct {
 	// Consumers has one entity for each quota.
@@ -34,12 +34,14 @@ func describeQuotas(ctx context.Context, client *kgo.Client) Quotas {
 	return consumerQuotas(described)
 }
 
-// consumerQuotas returns those of the described quotas that have a consumer_byte_rate.
+// consumerQuotas returns those of the described quotas that have a consumer_byte_rate or a request_percentage.
 func consumerQuotas(described kadm.DescribedClientQuotas) Quotas {
-	isConsumerRate := func(value kadm.ClientQuotaValue) bool { return value.Key == "consumer_byte_rate" }
+	limitsConsumers := func(value kadm.ClientQuotaValue) bool {
+		return value.Key == "consumer_byte_rate" || value.Key == "request_percentage"
+	}
 	var quotas Quotas
 	for _, quota := range described {
-		if slices.ContainsFunc(quota.Values, isConsumerRate) {
+		if slices.ContainsFunc(quota.Values, limitsConsumers) {
 			quotas.Consumers = append(quotas.Consumers, parseQuotaEntity(quota.Entity))
 		}
 	}

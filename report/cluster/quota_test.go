@@ -13,6 +13,7 @@ func TestConsumerQuotas(t *testing.T) {
 		{Entity: kadm.ClientQuotaEntity{{Type: "user", Name: new("alice")}, {Type: "client-id"}}, Values: consumerRate},
 		{Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: new("reader")}}, Values: consumerRate},
 		{Entity: kadm.ClientQuotaEntity{{Type: "user"}}, Values: kadm.ClientQuotaValues{{Key: "producer_byte_rate", Value: 1e6}}},
+		{Entity: kadm.ClientQuotaEntity{{Type: "user", Name: new("bob")}}, Values: kadm.ClientQuotaValues{{Key: "request_percentage", Value: 10}}},
 	})
-	require.Equal(t, []QuotaEntity{{User: "alice"}, {ClientID: "reader"}}, quotas.Consumers)
+	require.Equal(t, []QuotaEntity{{User: "alice"}, {ClientID: "reader"}, {User: "bob"}}, quotas.Consumers)
 }

@@ -13,8 +13,8 @@ import (
 )
 
 // unknownQuotasCaveat is for an action that redirects consumers whose quotas are not known.
-const unknownQuotasCaveat = "First check that no affected consumer has a consumer_byte_rate. That quota applies per broker, and a " +
-	"redirected consumer reads from fewer brokers."
+const unknownQuotasCaveat = "First check that no affected consumer has a consumer_byte_rate or a request_percentage. These quotas " +
+	"apply per broker, and a redirected consumer reads from fewer brokers."
 
 // proposeSelector is the [proposer] that enables Walbridge's replica selector, so that consumers fetch from their own zone.
 func proposeSelector(s *state) (Action, *state) {
@@ -46,7 +46,7 @@ func proposeSelector(s *state) (Action, *state) {
 
 // enableWalbridgeSelector returns the part of an action that enables Walbridge's selector, and the resulting state.
 //
-// It excludes the consumers that have a consumer_byte_rate quota. That quota applies to each broker separately. A redirected
+// It excludes the consumers that have a quota. A quota applies to each broker separately. A redirected
 // consumer reads from the brokers of only one zone, and so would lose most of its allowance.
 func (s *state) enableWalbridgeSelector() (Action, *state) {
 	if s.selectors.hasWalbridge || !s.env.canRun(feature.Selector) {
@@ -140,7 +140,7 @@ func prefixPattern(prefix string) string {
 	return specialCharacter.ReplaceAllStringFunc(prefix, escape) + ".*"
 }
 
-// consumerQuotas has the listed consumers that must not be redirected because of a consumer_byte_rate quota.
+// consumerQuotas has the listed consumers that must not be redirected because of a quota.
 type consumerQuotas struct {
 	// limited has the consumers with such a quota, in sorted order.
 	limited []ledger.Client

@@ -34,7 +34,7 @@ func TestSelectorLeavesOutConsumersWithQuotas(t *testing.T) {
 		require.Contains(t, action.Steps[0].Command, `'walbridge.selector.exclude.clients=[old-.*,billing\x{2e}eu.*]'`)
 		require.Contains(t, action.Steps[1].Command, "walbridge.selector.enable=true")
 		require.Contains(t, action.Undo[1].Command, "'walbridge.selector.exclude.clients=[old-.*]'")
-		require.Contains(t, b.words(), "consumer_byte_rate: billing.eu (alice).")
+		require.Contains(t, b.words(), "with a quota: billing.eu (alice).")
 	}
 
 	unrelated := selector(withQuota(cluster.QuotaEntity{User: "bob", ClientID: "billing.eu-7"}))
