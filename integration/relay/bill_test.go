@@ -53,11 +53,13 @@ type wrongRack struct{ Application, Rack, Zone string }
 type action struct {
 	Kind  string
 	Saved float64 `json:"month_usd_saved"`
-	Steps []struct {
-		Command  string
-		Client   struct{ Application string }
-		Settings []string
-	}
+	Steps []actionStep
+}
+
+type actionStep struct {
+	Command, Text string
+	Client        struct{ Application string }
+	Settings      []string
 }
 
 type billLine struct {
@@ -424,11 +426,13 @@ func (c *billedCluster) measureDuring(t *testing.T, d time.Duration, event func(
 }
 
 // runCommands runs the printed commands in a shell with Kafka's tools.
-func (c *billedCluster) runCommands(t *testing.T, actions []action) {
+func (c cluster) runCommands(t *testing.T, actions []action) {
 	upstream, err := artifact.Install(t.Context(), "upstream")
 	require.NoError(t, err)
 	script := "set -e\n"
-	script += fmt.Sprintf("kafka-configs.sh() { java -XX:TieredStopAtLevel=1 -cp '%s/libs/*' org.apache.kafka.tools.ConfigCommand \"$@\"; }\n", upstream)
+	for tool, class := range map[string]string{"kafka-configs.sh": "ConfigCommand", "kafka-leader-election.sh": "LeaderElectionCommand"} {
+		script += fmt.Sprintf("%s() { java -XX:TieredStopAtLevel=1 -cp '%s/libs/*' org.apache.kafka.tools.%s \"$@\"; }\n", tool, upstream, class)
+	}
 	for _, a := range actions {
 		for _, step := range a.Steps {
 			if step.Command != "" {
@@ -436,11 +440,16 @@ func (c *billedCluster) runCommands(t *testing.T, actions []action) {
 			}
 		}
 	}
-	require.NoError(t, c.Zones[0].Host().Do(func() error {
+	run := func() error {
 		shell := exec.CommandContext(fixture.Deadline(t, 3*time.Minute), "bash", "-c", script)
 		shell.Dir = t.TempDir()
 		out, err := shell.CombinedOutput()
 		t.Logf("%s\n%s", script, out)
 		return err
-	}))
+	}
+	if host := c.Zones[0].Host(); host != nil {
+		require.NoError(t, host.Do(run))
+	} else {
+		require.NoError(t, run())
+	}
 }

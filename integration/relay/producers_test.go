@@ -17,9 +17,15 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
-// TestProducers offers 4 MB/s to one partition of a selected topic, with each client library and the settings of
-// docs/guides/producers.md. Broker 1 leads the topics.
+// TestProducers follows the advice for producers: that of the report, and that of the guide.
 func TestProducers(t *testing.T) {
+	t.Run("report", testReportedAdvice)
+	t.Run("guide", testGuideSettings)
+}
+
+// testGuideSettings offers 4 MB/s to one partition of a selected topic, with each client library and the settings of
+// docs/guides/producers.md. Broker 1 leads the topics.
+func testGuideSettings(t *testing.T) {
 	brokers := fixture.Security{Mechanism: "PLAIN"}.Kafka(t)
 	brokers.Properties[relayKey] = "true"
 	c := startCluster(t, testbed.Config{NoProxies: true, RelayAll: true, Kafka: brokers})

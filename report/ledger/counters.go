@@ -102,6 +102,12 @@ func (c Counters) Share(part, whole Counter) float64 {
 	return min(1, max(0, share))
 }
 
+// AcksAllRequests returns the number of Produce requests with acks=all. A request counts for the first of its topics.
+func (c Counters) AcksAllRequests() float64 {
+	const writesPerRequest = 2 // The request and its response.
+	return c[Writes] / writesPerRequest * c.Share(AcksAllBytes, RecordBytes)
+}
+
 // Avoided returns the record bytes that stock Kafka would have sent across zones, but that stayed in their zone or went
 // through a bucket. Replicated bytes count only once the follower has confirmed them, because a follower that fails to read
 // a bucket then fetches the same records from the leader.

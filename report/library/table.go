@@ -51,11 +51,14 @@ type Traits struct {
 	// BatchSize is the producer setting that limits a batch to {bytes}, which is DefaultBatchBytes by default.
 	BatchSize         string
 	DefaultBatchBytes int
-	// BatchesInFlight is how many unacknowledged batches of one partition an idempotent producer allows.
-	BatchesInFlight int
-	// RequestsInFlight is how many unacknowledged requests it allows for one broker, if that is more than BatchesInFlight.
-	RequestsInFlight int
-	RelayTuning      RelayTuning
+	// MaxBatchesInFlight is the most unacknowledged batches of one partition that an idempotent producer can have. A library
+	// with a BatchSize must have it. An application can have fewer.
+	MaxBatchesInFlight int
+	// MaxRequestsInFlight is the same for the requests to one broker, if that is more than MaxBatchesInFlight.
+	MaxRequestsInFlight int
+	// MaxInFlight has the settings that, with those of RelayTuning, allow both maxima and keep the order of the records.
+	MaxInFlight []string
+	RelayTuning RelayTuning
 }
 
 // RelayTuning has the settings from docs/guides/producers.md with which an acks=all producer keeps its throughput on a relayed

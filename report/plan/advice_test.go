@@ -8,12 +8,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/walbridge/walbridge/internal/shell/shelltest"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/report/ledger"
 	"github.com/walbridge/walbridge/report/library"
+	"github.com/walbridge/walbridge/server/cost"
 )
 
 // acksAll makes each of the example's three producers send about the given MB/s to each partition with acks=all.
@@ -30,6 +33,8 @@ func smallBatches(e *walbridgev1.TrafficEntry) {
 type producerCase struct {
 	library       library.Library
 	partitionRate float64
+	// requestRate is the number of requests per second for each partition.
+	requestRate float64
 	// partitions is 1 by default.
 	partitions int
 	// maxMessageBytes has an element for each topic. The default is one topic with Kafka's default.
@@ -60,7 +65,7 @@ func (p producerCase) steps() string {
 			}
 			c.Brokers[id] = cluster.Broker{Zone: "a"}
 			c.Partitions = append(c.Partitions, cluster.Partition{Topic: topic, Leader: id, Replicas: []int32{id}, Rate: p.partitionRate})
-			counters := ledger.Counters{ledger.RecordBytes: p.partitionRate, ledger.AcksAllBytes: p.partitionRate}
+			counters := ledger.Counters{ledger.RecordBytes: p.partitionRate, ledger.AcksAllBytes: p.partitionRate, ledger.Writes: 2 * p.requestRate}
 			rates.Add(ledger.Key{Direction: ledger.Produce, BrokerZone: "a", PeerZone: "b", Topic: topic, Client: client}, counters)
 		}
 	}
@@ -77,20 +82,78 @@ func (p producerCase) steps() string {
 }
 
 func TestProducerTuning(t *testing.T) {
-	for want, producer := range map[string]producerCase{
-		"batch.size=32768 linger.ms=10":                                              {library: java, partitionRate: 1e5},
-		"batch.size=131072 linger.ms=10":                                             {library: java, partitionRate: 4e6},
-		"batch.size=524288 buffer.memory=125829120 linger.ms=10":                     {library: java, partitionRate: 20e6, partitions: 120},
-		"enable.idempotence=true linger.ms=60":                                       {library: "librdkafka 2.3.0", partitionRate: 4e6},
-		"batch_size=131072":                                                          {library: "kafka-python 2.2.0", partitionRate: 4e6},
-		"max_batch_size=524288":                                                      {library: "aiokafka 0.15.0", partitionRate: 4e6},
-		"allow batches of 524288 bytes (batch.size in most libraries)":               {partitionRate: 4e6},
-		"keep the default batch size, or at least kgo.ProducerBatchMaxBytes(131072)": {library: "kgo v1.22.3", partitionRate: 4e6},
-		"batch.size=524288 linger.ms=10; divide its load among at least 2 instances per zone, or do not relay its topics": {
-			library: java, partitionRate: 30e6,
+	const (
+		fiveInFlight = "enable.idempotence=true max.in.flight.requests.per.connection=5"
+		otherwise    = "; otherwise do not relay its topics"
+	)
+	for _, c := range []struct {
+		producer producerCase
+		want     string
+	}{
+		{producerCase{library: java, partitionRate: 1e5}, "batch.size=32768 linger.ms=10"},
+		{producerCase{library: java, partitionRate: 4e6}, "batch.size=524288 linger.ms=10"},
+		{producerCase{library: java, partitionRate: 5e6}, "batch.size=131072 " + fiveInFlight + " linger.ms=10"},
+		{producerCase{library: java, partitionRate: 1e6, partitions: 10, hasOneLeader: true}, "batch.size=32768 " + fiveInFlight + " linger.ms=10"},
+		{producerCase{library: java, partitionRate: 20e6, partitions: 120}, "batch.size=524288 buffer.memory=125829120 " + fiveInFlight + " linger.ms=10"},
+		{
+			producerCase{library: java, partitionRate: 30e6},
+			"batch.size=524288 " + fiveInFlight + " linger.ms=10; divide its load among at least 2 instances per zone" + otherwise,
+		},
+		{producerCase{library: "librdkafka 2.3.0", partitionRate: 4e6}, "enable.idempotence=true linger.ms=60"},
+		{
+			producerCase{library: "librdkafka 2.3.0", partitionRate: 4e6, partitions: 3, hasOneLeader: true},
+			"enable.idempotence=true max.in.flight=5 linger.ms=60",
+		},
+		{producerCase{library: "kafka-python 2.2.0", partitionRate: 4e6}, "batch_size=524288"},
+		{producerCase{library: "kafka-python 2.2.0", partitionRate: 5e6}, "batch_size=131072; keep 5 requests in flight to each broker" + otherwise},
+		{producerCase{library: "aiokafka 0.15.0", partitionRate: 4e6}, "max_batch_size=524288"},
+		{producerCase{library: "kgo v1.22.3", partitionRate: 4e6}, "keep the default batch size, or at least kgo.ProducerBatchMaxBytes(524288)"},
+		{producerCase{partitionRate: 4e6, requestRate: 16}, ""},
+		{
+			producerCase{partitionRate: 1e4, requestRate: 25, partitions: 2, hasOneLeader: true},
+			"collect its records so that it sends each broker at most one request every 60 ms, or keep at least 3 requests in flight to each broker" + otherwise,
 		},
 	} {
-		require.Equal(t, want, producer.steps())
+		assert.Equal(t, c.want, c.producer.steps(), "%+v", c.producer)
+	}
+}
+
+func TestRelayIsAnUpperBoundIfAnUnknownLibrarySendsTooOften(t *testing.T) {
+	sending := func(requestsPerSecond float64) Action {
+		return example{produced: func(e *walbridgev1.TrafficEntry) {
+			e.Software = ""
+			e.Counters.AcksAllBytes = e.Counters.Bytes
+			e.Counters.Writes = uint64(2 * requestsPerSecond * cost.Month.Seconds())
+		}}.bill().action(KindRelay)
+	}
+	require.NotEmpty(t, sending(10).Steps)
+	require.False(t, sending(10).IsUpperBound())
+	require.True(t, sending(50).IsUpperBound())
+}
+
+func TestImbalancedLeadersGetAnElection(t *testing.T) {
+	const election = `kafka-leader-election.sh --bootstrap-server 'k:9092' --admin.config 'it'\''s' --election-type preferred --all-topic-partitions`
+	imbalanced := func(e example) *Bill {
+		env := e.environment()
+		slices.Reverse(env.cluster.Partitions[0].Replicas)
+		return newBill(env)
+	}
+	require.Contains(t, imbalanced(example{}).action(KindRelay).Steps, Step{Command: election})
+	require.NotContains(t, example{}.bill().action(KindRelay).Steps, Step{Command: election})
+
+	running := example{isSelected: true, settings: map[string]string{cluster.RelayKey: "true"}}
+	hasElection := func(note Note) bool {
+		return note.Command == election && strings.Contains(note.Summary, "t, whose leaders are imbalanced")
+	}
+	require.True(t, slices.ContainsFunc(imbalanced(running).Notes, hasElection))
+	require.False(t, slices.ContainsFunc(running.bill().Notes, hasElection))
+}
+
+func TestWrongRackHasNoShellSyntax(t *testing.T) {
+	for _, rack := range shelltest.HostileNames {
+		summary := wrongRackNote([]WrongRack{{Application: ledger.Application{Name: "app"}, Zone: "a", Rack: rack}}).Summary
+		_, printed, _ := strings.Cut(summary, "but sets ")
+		require.NotRegexp(t, "[$`!;&|<>()'\n\r]", printed)
 	}
 }
 
@@ -130,13 +193,13 @@ func TestBatchSizeFitsTheStrictestTopic(t *testing.T) {
 }
 
 func TestTuningFollowsRackAwarePartitioning(t *testing.T) {
-	require.Contains(t, example{produced: acksAll(2)}.bill().words(), "batch.size=65536 ")
+	require.Contains(t, example{produced: acksAll(2)}.bill().words(), "batch.size=262144 ")
 	// Each instance then sends three times as much to its only local partition.
 	rackAware := both(acksAll(2), unkeyed)
-	require.Contains(t, fmt.Sprint(example{produced: rackAware}.bill().action(KindRelay).Steps), "batch.size=262144 ")
+	require.Contains(t, fmt.Sprint(example{produced: rackAware}.bill().action(KindRelay).Steps), "batch.size=262144 enable.idempotence=true ")
 
 	running := example{produced: rackAware, isSelected: true, settings: map[string]string{cluster.RelayKey: "true"}}.bill()
-	require.Contains(t, fmt.Sprint(running.action(KindRackAware).Steps), "batch.size=262144 ")
+	require.Contains(t, fmt.Sprint(running.action(KindRackAware).Steps), "batch.size=262144 enable.idempotence=true ")
 }
 
 func TestRelayIsAnUpperBoundIfAProducerNeedsMoreInstances(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/walbridge/walbridge/internal/feature"
 	"github.com/walbridge/walbridge/internal/human"
+	"github.com/walbridge/walbridge/internal/shell"
 	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/report/ledger"
 	"github.com/walbridge/walbridge/server/cost"
@@ -20,6 +21,8 @@ type Note struct {
 	Summary string `json:"summary"`
 	// Detail has the cause and the remedy. It may be empty.
 	Detail string `json:"detail,omitempty"`
+	// Command is the remedy as a line for a POSIX shell. It may be empty.
+	Command string `json:"command,omitempty"`
 	// ChangesTotal is set if a reader needs the note to understand the total.
 	ChangesTotal bool `json:"changes_total,omitempty"`
 }
@@ -56,6 +59,7 @@ type costNote struct {
 	// summary is a format that takes the total cost and the names.
 	summary string
 	detail  string
+	command string
 	costs   namedCosts
 }
 
@@ -69,7 +73,7 @@ func (e *environment) completeNotes(changeTotal bool, candidates ...*costNote) [
 	for _, note := range candidates {
 		if note.costs.total() >= max(e.minActionSaving, halfCent) {
 			summary := fmt.Sprintf(note.summary, human.Dollars(note.costs.total()), note.costs)
-			notes = append(notes, Note{Summary: summary, Detail: note.detail, ChangesTotal: changeTotal})
+			notes = append(notes, Note{Summary: summary, Detail: note.detail, Command: note.command, ChangesTotal: changeTotal})
 		}
 	}
 	return notes
@@ -203,7 +207,7 @@ func wrongRackNote(wrongRacks []WrongRack) Note {
 	var descriptions []string
 	for _, wrong := range wrongRacks {
 		total += wrong.Dollars
-		descriptions = append(descriptions, fmt.Sprintf("%v runs in %s, but sets %q", wrong.Application, wrong.Zone, wrong.Rack))
+		descriptions = append(descriptions, fmt.Sprintf("%v runs in %s, but sets %s", wrong.Application, wrong.Zone, shell.Name(wrong.Rack)))
 	}
 	return Note{
 		Summary: fmt.Sprintf("%s is for consumers with a wrong client.rack: %s.", human.Dollars(total), human.ListUpTo(2, descriptions)),
@@ -232,8 +236,8 @@ func (s *state) consumerNotes() []Note {
 	notFollowing := newCostNote("%s a month is for consumers that do not follow their redirects: %v.",
 		"A consumer that lives for only a few seconds ends before it is redirected, and the selector's lists can exclude a "+
 			"consumer. walbridge status --cluster has the other reasons.")
-	limited := newCostNote("%s a month remains for consumers with a consumer_byte_rate: %v.",
-		"That quota applies per broker, and a redirected consumer reads from the brokers of only one zone, so it would be "+
+	limited := newCostNote("%s a month remains for consumers with a quota: %v.",
+		"Both consumer_byte_rate and request_percentage apply per broker, and a redirected consumer reads from the brokers of only one zone, so it would be "+
 			"throttled sooner. Raise the quota before you redirect these consumers.")
 	leaderOnly := newCostNote("%s a month remains for consumers that always read from the leader: %v.",
 		"That applies to share groups, to clients that use the protocol of Kafka 2.2 or older, and to a client.rack that names "+

@@ -13,7 +13,10 @@ import (
 //
 // Its formulas follow from Little's law: the amount in flight equals the rate times the latency. The relay raises the latency,
 // so a producer must keep more bytes in flight to sustain the same rate. But a producer can have only a few batches of each
-// partition in flight. That number is called its window. So the remedy is usually a larger batch size.
+// partition in flight, and only a few requests to each broker. These numbers are its window.
+//
+// A broker cannot see the window. An application or its framework can lower it, whatever the library. So the advice assumes a
+// window of one, and the remedy is usually a larger batch size. If that is not enough, a step demands a larger window.
 
 const (
 	// latencyHeadroom is the multiple of the predicted latency at which a producer must still sustain its rate.
@@ -51,14 +54,19 @@ func (s *state) waitingProducers(topics topicSet) clientSet {
 	return producers
 }
 
+// hasUnlistedWaitingProducer reports whether a producer whose name is not known writes to one of some topics with acks=all.
+func (s *state) hasUnlistedWaitingProducer(topics topicSet) bool {
+	return slices.ContainsFunc(s.flows, func(f flow) bool { return topics[f.Topic] && !f.IsListed() && f.rates[ledger.AcksAllBytes] > 0 })
+}
+
 // tuneProducers appends the steps with which some producers sustain their rates if the relay adds a latency. s must be the state
 // after the action, because the earlier actions decide how many partitions and brokers each instance uses.
 func (s *state) tuneProducers(action *Action, producers clientSet, addedLatency time.Duration) {
 	if len(producers) == 0 {
 		return
 	}
-	action.addCaveat("The producers' settings allow for twice the relay's predicted latency. Keep any value that is already larger. " +
-		"They assume one instance per client id.")
+	action.addCaveat("The producers' steps allow for twice the relay's predicted latency. They assume one instance per client id, " +
+		"and one request in flight unless they demand more. Keep any size or linger that is already larger.")
 	// All topics of a producer count, because their batches share its settings, its connections and its window.
 	flowsByClient := map[ledger.Client][]flow{}
 	for _, f := range s.flows {
@@ -82,6 +90,8 @@ type producerLoad struct {
 	// partitionRate and brokerRate are the bytes per second that one instance sends to its busiest partition and broker.
 	partitionRate float64
 	brokerRate    float64
+	// requestRate is the highest number of requests per second that one instance sends to a broker.
+	requestRate float64
 	// partitions is the number of partitions in all topics of the producer.
 	partitions int
 	// batchSizeLimit is the largest batch size that is safe for all topics of the producer, in bytes.
@@ -103,6 +113,7 @@ func (s *state) newProducerLoad(client ledger.Client, flows []flow, latencySecon
 	}
 	partitionRates := map[route]float64{}
 	brokerRates := map[route]float64{}
+	requestRates := map[route]float64{}
 	zones := map[string]bool{}
 	topics := topicSet{}
 	for _, f := range flows {
@@ -117,9 +128,12 @@ func (s *state) newProducerLoad(client ledger.Client, flows []flow, latencySecon
 		logRate := s.logRate(p)
 		for _, index := range p.partitions {
 			partition := s.cluster.Partitions[index]
-			rate := f.rates[ledger.AcksAllBytes] * ratio(partition.Rate, logRate)
+			share := ratio(partition.Rate, logRate)
+			rate := f.rates[ledger.AcksAllBytes] * share
+			toBroker := route{zone: zone, target: int(partition.Leader)}
 			partitionRates[route{zone: zone, target: index}] += rate
-			brokerRates[route{zone: zone, target: int(partition.Leader)}] += rate
+			brokerRates[toBroker] += rate
+			requestRates[toBroker] += f.rates.AcksAllRequests() * share
 		}
 	}
 
@@ -129,6 +143,9 @@ func (s *state) newProducerLoad(client ledger.Client, flows []flow, latencySecon
 	}
 	for _, rate := range brokerRates {
 		load.brokerRate = max(load.brokerRate, rate/load.instances)
+	}
+	for _, rate := range requestRates {
+		load.requestRate = max(load.requestRate, rate/load.instances)
 	}
 	for topic := range topics {
 		load.partitions += s.partitionCount(topic)
@@ -140,23 +157,35 @@ func (s *state) newProducerLoad(client ledger.Client, flows []flow, latencySecon
 	return load
 }
 
-// neededBatchSize returns the size of the batches that sustain the rate of the busiest partition, in bytes.
-func (p producerLoad) neededBatchSize() float64 {
-	return p.neededSize(p.partitionRate, p.client.Library.Traits().BatchesInFlight)
-}
+// window is how many batches of one partition, and how many requests to one broker, a producer has in flight.
+type window struct{ batches, requests int }
 
-// neededRequestSize returns the size of the requests that sustain the rate of the busiest broker, in bytes.
-func (p producerLoad) neededRequestSize() float64 {
+var oneRequest = window{batches: 1, requests: 1}
+
+// neededWindow returns oneRequest if that sustains the rate, and otherwise the largest window of the producer's library.
+func (p producerLoad) neededWindow() window {
+	if p.overload(oneRequest) <= 1 {
+		return oneRequest
+	}
 	traits := p.client.Library.Traits()
-	return p.neededSize(p.brokerRate, max(traits.BatchesInFlight, traits.RequestsInFlight))
+	return window{batches: traits.MaxBatchesInFlight, requests: max(traits.MaxBatchesInFlight, traits.MaxRequestsInFlight)}
 }
 
-// neededSize returns the size of the batches or requests that sustain a rate, in bytes. An unknown window counts as 1. It solves
-//
-//	rate × latency = window × minFill × size
-func (p producerLoad) neededSize(bytesPerSecond float64, window int) float64 {
-	return bytesPerSecond * p.latencySeconds / (float64(max(1, window)) * minFill)
+// overload returns the producer's rate, divided by the rate that a window of the largest batches and requests sustains.
+func (p producerLoad) overload(w window) float64 {
+	largestBatch := max(p.batchSizeLimit, float64(p.client.Library.Traits().DefaultBatchBytes))
+	return max(p.neededSize(p.partitionRate, w.batches)/largestBatch, p.neededSize(p.brokerRate, w.requests)/maxRequestBytes)
 }
+
+// neededSize returns the size of the batches or requests that sustain a rate, in bytes. It solves
+//
+//	rate × latency = inFlight × minFill × size
+func (p producerLoad) neededSize(bytesPerSecond float64, inFlight int) float64 {
+	return bytesPerSecond * p.latencySeconds / (float64(inFlight) * minFill)
+}
+
+// neededRequests returns how many requests must be in flight to a broker if they get no larger.
+func (p producerLoad) neededRequests() float64 { return math.Ceil(p.requestRate * p.latencySeconds) }
 
 // lingerMS returns the linger.ms to recommend, or 0 if the library's default suffices.
 func (p producerLoad) lingerMS() int {
@@ -171,33 +200,46 @@ func (p producerLoad) lingerMS() int {
 
 // batchSize returns the batch size to recommend, in bytes. It is a power of two, unless the limit applies.
 func (p producerLoad) batchSize() int {
-	needed := max(p.neededBatchSize(), minBatchSize)
+	needed := max(p.neededSize(p.partitionRate, p.neededWindow().batches), minBatchSize)
 	powerOfTwo := math.Exp2(math.Ceil(math.Log2(needed)))
 	return int(min(powerOfTwo, p.batchSizeLimit))
 }
 
-// neededInstances returns the number of instances per zone that can sustain the rate with the largest batches and requests.
-func (p producerLoad) neededInstances() float64 {
-	largestBatch := max(p.batchSizeLimit, float64(p.client.Library.Traits().DefaultBatchBytes))
-	overload := max(p.neededBatchSize()/largestBatch, p.neededRequestSize()/maxRequestBytes)
-	return math.Ceil(overload * p.instances)
-}
-
 // addSteps appends the producer's settings, and any other change that it needs.
 func (p producerLoad) addSteps(action *Action) {
-	producer := asProducer(p.client)
-	action.configure(producer, p.settingsStep())
-	if p.client.Library.Traits().RelayTuning.BusyWaits {
+	traits := p.client.Library.Traits()
+	intervalMS := math.Ceil(p.latencySeconds * 1000)
+	if traits.BatchSize == "" { // We know no setting of this library.
+		if p.neededRequests() > 1 {
+			p.demand(action, fmt.Sprintf("collect its records so that it sends each broker at most one request every %.0f ms, or keep "+
+				"at least %.0f requests in flight to each broker", intervalMS, p.neededRequests()))
+		}
+		return
+	}
+
+	action.configure(asProducer(p.client), p.settingsStep())
+	if traits.RelayTuning.BusyWaits {
 		action.addCaveat("An idempotent librdkafka producer busy-waits for acks that take longer than its linger.ms. The recommended " +
 			"value avoids that, and delays each record by half of that value on average.")
 	}
-	if p.neededInstances() > p.instances {
-		action.configure(producer, Step{
-			Text: fmt.Sprintf("divide its load among at least %.0f instances per zone, or do not relay its topics", p.neededInstances()),
-		})
-		if action.Condition == "" {
-			action.Condition = "A producer that cannot run the number of instances in its step must stay on direct topics."
-		}
+	if p.neededRequests() > 1 {
+		action.addCaveat("A producer's settings work only if it sends asynchronously. A thread that waits for each record can count on "+
+			"only one request every %.0f ms, and some producers now send more.", intervalMS)
+	}
+	needed := p.neededWindow()
+	if needed != oneRequest && traits.MaxInFlight == nil {
+		p.demand(action, fmt.Sprintf("keep %d requests in flight to each broker", needed.requests))
+	}
+	if instances := math.Ceil(p.overload(needed) * p.instances); instances > p.instances {
+		p.demand(action, fmt.Sprintf("divide its load among at least %.0f instances per zone", instances))
+	}
+}
+
+// demand appends a step that no setting can take, and that the producer's owners may be unable to take.
+func (p producerLoad) demand(action *Action, instruction string) {
+	action.configure(asProducer(p.client), Step{Text: instruction + "; otherwise do not relay its topics"})
+	if action.Condition == "" {
+		action.Condition = "A producer that cannot meet the condition in its step must stay on direct topics."
 	}
 }
 
@@ -205,10 +247,6 @@ func (p producerLoad) addSteps(action *Action) {
 func (p producerLoad) settingsStep() Step {
 	traits := p.client.Library.Traits()
 	batchSize := p.batchSize()
-	if traits.BatchSize == "" {
-		return Step{Text: fmt.Sprintf("allow batches of %d bytes (batch.size in most libraries)", batchSize)}
-	}
-
 	var settings []string
 	if batchSize > traits.DefaultBatchBytes {
 		settings = traits.BatchSizeSettings(batchSize)
@@ -220,6 +258,9 @@ func (p producerLoad) settingsStep() Step {
 		settings = append(settings, fmt.Sprint("buffer.memory=", 2*openBatchBytes))
 	}
 	settings = slices.Concat(settings, traits.RelayTuning.Settings)
+	if p.neededWindow() != oneRequest {
+		settings = slices.Concat(settings, traits.MaxInFlight)
+	}
 	if p.lingerMS() > p.earlierLingerMS {
 		settings = slices.Concat(settings, p.client.Library.LingerSettings(p.lingerMS()))
 	}

@@ -168,6 +168,15 @@ func (s *state) relayAction(choice relayChoice) Action {
 
 	// The producers must be tuned before their topics are relayed, and must stay tuned until those topics are direct again.
 	choice.result.tuneProducers(&action, producers, addedLatency(choice.option.Estimate))
+	if s.hasUnlistedWaitingProducer(choice.topics) {
+		action.addCaveat("Some producers of these topics are among %v, and have no step. With one request in flight, each of them can "+
+			"send a broker only one request every %.0f ms.", ledger.OtherApplications, latencyHeadroom*choice.option.AddedMS)
+	}
+	if imbalanced := s.imbalancedTopics(choice.topics); len(imbalanced) > 0 {
+		action.addCaveat("The saving needs balanced leaders, so the steps run a preferred election. A partition stays direct while its "+
+			"preferred replica does not lead it, as now in %s.", s.listByCost(imbalanced))
+		action.Steps = append(action.Steps, s.env.tools.ElectPreferredLeaders())
+	}
 	for _, warning := range choice.option.Warnings {
 		action.Steps = append(action.Steps, Step{Text: "At this load, " + warning + "."})
 	}
@@ -188,6 +197,20 @@ func (s *state) relayAction(choice relayChoice) Action {
 		action.addStep(s.enableRelayStep(), s.env.tools.Set(cluster.RelayKey, "false"))
 	}
 	return action
+}
+
+// imbalancedTopics returns those of some topics that have traffic on a partition whose preferred replica is up, but does not lead.
+func (s *state) imbalancedTopics(topics topicSet) topicSet {
+	imbalanced := topicSet{}
+	for _, p := range s.cluster.Partitions {
+		if !topics[p.Topic] || p.Rate == 0 || len(p.Replicas) == 0 {
+			continue
+		}
+		if _, isUp := s.cluster.Brokers[p.Replicas[0]]; isUp && p.Replicas[0] != p.Leader {
+			imbalanced[p.Topic] = true
+		}
+	}
+	return imbalanced
 }
 
 // enableRelayStep returns the step that enables the relay. It is a command only if the topics with transactions are known to
@@ -220,7 +243,7 @@ func (s *state) retuneProducers(action *Action, producers clientSet) {
 	s.tuneProducers(action, relayed, addedLatency(s.runningRelay()))
 }
 
-// relayNotes returns a note if the relayed topics of the measured state save clearly less than they should.
+// relayNotes returns notes if the relayed topics of the measured state save clearly less than they should.
 func (s *state) relayNotes() []Note {
 	ideal := s.clone()
 	for i, p := range s.placements {
@@ -230,13 +253,28 @@ func (s *state) relayNotes() []Note {
 	}
 	ideal.updateRelayUse(s.runningRelay())
 
-	note := newCostNote("The relay saves %s a month less than predicted for %v.",
-		"Not all of their records go through the buckets. walbridge status --cluster shows the reason and the remedy.")
+	shortfalls := namedCosts{}
+	relayed := topicSet{}
 	idealCosts := ideal.topicCosts()
 	for topic, dollars := range s.topicCosts() {
 		if s.isRelayed(topic) {
-			note.costs.add(topic, dollars-idealCosts[topic])
+			relayed[topic] = true
+			shortfalls.add(topic, dollars-idealCosts[topic])
 		}
 	}
-	return s.env.completeNotes(false, note)
+
+	imbalance := newCostNote("The relay saves %s a month less than predicted for %v, whose leaders are imbalanced.",
+		"A partition stays direct while its preferred replica does not lead it. Balance the leaders:")
+	imbalance.command = s.env.tools.ElectPreferredLeaders().Command
+	other := newCostNote("The relay saves %s a month less than predicted for %v.",
+		"Not all of their records go through the buckets. walbridge status --cluster shows the reason and the remedy.")
+	imbalanced := s.imbalancedTopics(relayed)
+	for topic, dollars := range shortfalls {
+		if imbalanced[topic] {
+			imbalance.costs.add(topic, dollars)
+		} else {
+			other.costs.add(topic, dollars)
+		}
+	}
+	return s.env.completeNotes(false, imbalance, other)
 }

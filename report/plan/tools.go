@@ -15,18 +15,29 @@ type ToolOptions struct {
 	Properties string
 }
 
-// alterAllBrokers returns the step that changes the configuration of all brokers. The change must already be quoted for the shell.
-func (o ToolOptions) alterAllBrokers(change string) Step {
+// command returns the step that runs a tool. propertiesFlag is that tool's flag for the client's properties. The arguments must
+// already be quoted for the shell.
+func (o ToolOptions) command(tool, propertiesFlag, arguments string) Step {
 	servers := `"$BOOTSTRAP_SERVER"`
 	if o.Bootstrap != "" {
 		servers = shell.Quote(o.Bootstrap)
 	}
-	words := []string{"kafka-configs.sh", "--bootstrap-server", servers}
+	words := []string{tool, "--bootstrap-server", servers}
 	if o.Properties != "" {
-		words = append(words, "--command-config", shell.Quote(o.Properties))
+		words = append(words, propertiesFlag, shell.Quote(o.Properties))
 	}
-	words = append(words, "--alter --entity-type brokers --entity-default", change)
-	return Step{Command: strings.Join(words, " ")}
+	return Step{Command: strings.Join(append(words, arguments), " ")}
+}
+
+// alterAllBrokers returns the step that changes the configuration of all brokers. The change must already be quoted for the shell.
+func (o ToolOptions) alterAllBrokers(change string) Step {
+	return o.command("kafka-configs.sh", "--command-config", "--alter --entity-type brokers --entity-default "+change)
+}
+
+// ElectPreferredLeaders returns the command that balances the leaders of all partitions.
+func (o ToolOptions) ElectPreferredLeaders() Step {
+	// Only the newer versions of this tool also accept --command-config.
+	return o.command("kafka-leader-election.sh", "--admin.config", "--election-type preferred --all-topic-partitions")
 }
 
 // Set returns the command that sets a broker property for the whole cluster. The property must be one of the agent's, because

@@ -137,10 +137,14 @@ func (t *textWriter) writeSteps(heading string, steps []plan.Step) {
 	for _, step := range steps {
 		switch {
 		case step.Command != "":
-			t.fill("  ", "      ", " \\", shellWords(step.Command))
+			t.command(step.Command)
 		case len(step.Settings) > 0:
 			// The settings stay together on one line if they fit, so that they can be copied.
-			words := append(strings.Fields(step.Prose()), strings.Join(step.Settings, " "))
+			settings := []string{strings.Join(step.Settings, " ")}
+			if len("  #     "+settings[0]) > width {
+				settings = step.Settings
+			}
+			words := append(strings.Fields(step.Prose()), settings...)
 			t.fill("  # ", "  #     ", "", words)
 		default:
 			t.fill("  # ", "  #     ", "", strings.Fields(step.Prose()))
@@ -170,6 +174,9 @@ func (t *textWriter) writeNotes() {
 	notes = slices.DeleteFunc(notes, func(note plan.Note) bool { return note.Detail == "" }) // The summary has all of these.
 	for _, note := range append(notes, t.OtherNotes()...) {
 		t.paragraph("- ", note.Summary+" "+note.Detail)
+		if note.Command != "" {
+			t.command(note.Command)
+		}
 	}
 	for _, assumption := range t.Assumptions {
 		t.paragraph("- ", assumption)
@@ -183,6 +190,9 @@ func (t *textWriter) heading(title string) {
 	t.paragraph("", title)
 	t.line(strings.Repeat("-", min(width, utf8.RuneCountInString(title))))
 }
+
+// command writes an indented shell command in as many lines as it needs.
+func (t *textWriter) command(line string) { t.fill("  ", "      ", " \\", shellWords(line)) }
 
 // paragraph writes text in as many lines as it needs. The first line starts with the prefix, and the others are indented as far.
 func (t *textWriter) paragraph(prefix, text string) {

@@ -88,9 +88,9 @@ RELEASE_STEPS += relay-overload
 step-relay-overload: need-root brokers
 	$(call go-step,./integration/relay,TestSlowDaemon TestLayoutAndBacklog TestAccountingIsBounded TestBreakEven)
 
-# The producer guide, Connect and Streams, and brokers that use mTLS.
+# The advice for producers, Connect and Streams, and brokers that use mTLS.
 RELEASE_STEPS += relay-clients
-step-relay-clients: need-root ci-deps brokers install-librdkafka install-frameworks
+step-relay-clients: need-root ci-deps brokers install-librdkafka install-frameworks install-consumers install-upstream
 	$(call go-step,./integration/relay,TestProducers TestFrameworks TestMutualTLS)
 
 # Elections and a rolling restart, while Java, librdkafka and franz-go have a backlog for synchronous and relayed topics.
