@@ -112,6 +112,10 @@ func (o *statusOptions) print(w io.Writer, current *walbridgev1.GetStatusRespons
 	if o.output == "json" {
 		return status.WriteJSON(w, current)
 	}
-	setCommand := func(key, value string) string { return o.kafka.toolOptions().Set(key, value).Command }
-	return status.WriteText(w, current, status.TextOptions{WholeCluster: o.cluster, SetCommand: setCommand})
+	tools := o.kafka.toolOptions()
+	return status.WriteText(w, current, status.TextOptions{
+		WholeCluster:    o.cluster,
+		SetCommand:      func(key, value string) string { return tools.Set(key, value).Command },
+		ElectionCommand: tools.ElectPreferredLeaders().Command,
+	})
 }

@@ -191,11 +191,11 @@ func (t topic) explain() explanation {
 			reason: "no follower in another rack has the relay enabled",
 			remedy: "if its replicas are in several zones, check their broker.rack and remote.log.wal.storage.system.enable",
 		}
-	case !t.isWhollyRelayed():
+	case !t.isWhollyRelayed(): // A leader that a reassignment removes is not the preferred replica either.
 		return explanation{
-			reason: fmt.Sprintf("%d of %d partitions are direct: a leader change is expected",
+			reason: fmt.Sprintf("%d of %d partitions are direct: imbalanced leaders",
 				len(t.GetLeaderChangePartitions()), t.GetPartitions()),
-			remedy: "none, or run the pending preferred election or reassignment",
+			remedy: "run a preferred leader election, or wait until a running reassignment has ended",
 		}
 	case t.GetRule() == walbridgev1.TopicRule_TOPIC_RULE_LISTED:
 		return explanation{reason: "matches walbridge.relay.topics"}

@@ -136,11 +136,12 @@ func (v *statusView) addSelector(c *walbridgev1.ClientTraffic, price float64) {
 	}
 }
 
-// addDirectTopics adds the busiest topics that are not relayed, and the command that selects the first of them. The command
-// sets the whole list, so a second one would undo it. The health lists the topics in descending order of rate.
-func (v *statusView) addDirectTopics(h *walbridgev1.RelayHealth, setCommand func(key, value string) string) {
+// addDirectTopics adds the busiest topics that are not relayed, and the commands that relay them. The command that selects
+// a topic sets the whole list, so a second one would undo it. The health lists the topics in descending order of rate.
+func (v *statusView) addDirectTopics(h *walbridgev1.RelayHealth, o TextOptions) {
 	topics := v.addTable("DIRECT TOPIC\tCROSS-AZ\tPER MONTH\tREASON", maxListed)
 	command := v.addTable("", 0)
+	election := v.addTable("", 0)
 	for _, t := range h.GetDirectTopics() {
 		if t.GetBytesPerSecond() < minListedRate {
 			break
@@ -153,7 +154,11 @@ func (v *statusView) addDirectTopics(h *walbridgev1.RelayHealth, setCommand func
 		v.addRemedy(topics, t.GetCause())
 		if t.GetRelayTopics() != "" && command.Len() == 0 {
 			command.Add(shell.Comment("To relay " + t.GetTopic() + ":"))
-			command.Add(setCommand(cluster.TopicsKey, t.GetRelayTopics()))
+			command.Add(o.SetCommand(cluster.TopicsKey, t.GetRelayTopics()))
+		}
+		if t.GetHasImbalancedLeaders() && election.Len() == 0 {
+			election.Add(shell.Comment("To balance the leaders:"))
+			election.Add(o.ElectionCommand)
 		}
 	}
 }

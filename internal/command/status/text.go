@@ -28,6 +28,8 @@ type TextOptions struct {
 	WholeCluster bool
 	// SetCommand returns the shell command that sets a broker property for the whole cluster.
 	SetCommand func(key, value string) string
+	// ElectionCommand is the shell command that elects the preferred leaders.
+	ElectionCommand string
 }
 
 // WriteText writes the status for an operator. It omits the features that are not in use.
@@ -49,7 +51,7 @@ func WriteText(w io.Writer, s *walbridgev1.GetStatusResponse, o TextOptions) err
 		v.addDaemon(s)
 	}
 	if s.GetHealthy() { // Otherwise the screen is for the problems.
-		v.addDirectTopics(s.GetRelay().GetHealth(), o.SetCommand)
+		v.addDirectTopics(s.GetRelay().GetHealth(), o)
 	}
 	return v.print(w)
 }

@@ -48,6 +48,7 @@ func parseStatus(t *testing.T, o TextOptions, source string) *walbridgev1.GetSta
 func writeText(t *testing.T, o TextOptions, status *walbridgev1.GetStatusResponse) string {
 	t.Helper()
 	o.SetCommand = func(key, value string) string { return "set " + key + "=" + value }
+	o.ElectionCommand = "elect"
 	var out strings.Builder
 	require.NoError(t, WriteText(&out, status, o))
 	return out.String()
@@ -75,6 +76,8 @@ func statusCases() []statusCase {
 		}},
 		{"topic key without followers", `relay {has_session: true} agent {state {features {name: NAME_RELAY state: STATE_RUNNING}
 			selections {property: "key" feature: NAME_RELAY unaffected_topics: "a"}}}`, []string{"key has no effect on these RF=1 or internal topics: a"}},
+		{"imbalanced leaders", `relay {has_session: true health {direct_topics {topic: "a" bytes_per_second: 1e6 dollars_per_month: 49
+			has_imbalanced_leaders: true cause {detail: "imbalanced leaders"}}}}`, []string{"$49 imbalanced leaders # To balance the leaders: elect"}},
 		{"missing objects", `zones {name: "a" missing_objects: 2}`, []string{"WARNING reduced durability: 2 objects"}},
 		{"agent report", `relay {health {verdict: RELAY_VERDICT_DISABLED}} agent {report {partitions: 12 lag_records: 34 lag_ms: 250
 			sync_partitions {topic: "a"} sync_partitions {topic: "b" lacks_flush: true} unrestorable: ["clicks-1", "clicks-2"]}}`,

@@ -650,9 +650,11 @@ type DirectTopic struct {
 	DollarsPerMonth *float64 `protobuf:"fixed64,5,opt,name=dollars_per_month,json=dollarsPerMonth,proto3,oneof" json:"dollars_per_month,omitempty"`
 	// The value of walbridge.relay.topics that also selects this topic. Empty if that would not relay it, or if
 	// kafka-configs.sh cannot set the value.
-	RelayTopics   string `protobuf:"bytes,6,opt,name=relay_topics,json=relayTopics,proto3" json:"relay_topics,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RelayTopics string `protobuf:"bytes,6,opt,name=relay_topics,json=relayTopics,proto3" json:"relay_topics,omitempty"`
+	// Whether the topic is relayed, except for partitions that their preferred replica does not lead.
+	HasImbalancedLeaders bool `protobuf:"varint,7,opt,name=has_imbalanced_leaders,json=hasImbalancedLeaders,proto3" json:"has_imbalanced_leaders,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *DirectTopic) Reset() {
@@ -727,6 +729,13 @@ func (x *DirectTopic) GetRelayTopics() string {
 	return ""
 }
 
+func (x *DirectTopic) GetHasImbalancedLeaders() bool {
+	if x != nil {
+		return x.HasImbalancedLeaders
+	}
+	return false
+}
+
 var File_walbridge_v1_health_proto protoreflect.FileDescriptor
 
 const file_walbridge_v1_health_proto_rawDesc = "" +
@@ -778,14 +787,15 @@ const file_walbridge_v1_health_proto_rawDesc = "" +
 	"\fRelayProblem\x12.\n" +
 	"\x05cause\x18\x01 \x01(\v2\x18.walbridge.v1.RelayCauseR\x05cause\x12\x18\n" +
 	"\aleaders\x18\x02 \x03(\x05R\aleaders\x12\x1c\n" +
-	"\tfollowers\x18\x03 \x03(\x05R\tfollowers\"\xff\x01\n" +
+	"\tfollowers\x18\x03 \x03(\x05R\tfollowers\"\xb5\x02\n" +
 	"\vDirectTopic\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12(\n" +
 	"\x10bytes_per_second\x18\x02 \x01(\x01R\x0ebytesPerSecond\x12.\n" +
 	"\x05cause\x18\x03 \x01(\v2\x18.walbridge.v1.RelayCauseR\x05cause\x12\x16\n" +
 	"\x06leader\x18\x04 \x01(\x05R\x06leader\x12/\n" +
 	"\x11dollars_per_month\x18\x05 \x01(\x01H\x00R\x0fdollarsPerMonth\x88\x01\x01\x12!\n" +
-	"\frelay_topics\x18\x06 \x01(\tR\vrelayTopicsB\x14\n" +
+	"\frelay_topics\x18\x06 \x01(\tR\vrelayTopics\x124\n" +
+	"\x16has_imbalanced_leaders\x18\a \x01(\bR\x14hasImbalancedLeadersB\x14\n" +
 	"\x12_dollars_per_month*\xb1\x01\n" +
 	"\fRelayVerdict\x12\x1d\n" +
 	"\x19RELAY_VERDICT_UNSPECIFIED\x10\x00\x12\x1a\n" +

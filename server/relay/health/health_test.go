@@ -108,6 +108,10 @@ func TestMerge(t *testing.T) {
 	topic = report(1, mostlyRelayed).Status.Health.DirectTopics[0]
 	require.Equal(t, "was direct until recently; now relayed", topic.Cause.Detail)
 	require.Empty(t, topic.Cause.Remedy)
+	require.False(t, topic.HasImbalancedLeaders)
+
+	route.DirectPartitions = 1
+	require.True(t, Merge(map[int32]Report{1: report(1, mostlyRelayed), 2: report(2, mostlyRelayed)}).DirectTopics[0].HasImbalancedLeaders)
 
 	reports[2] = report(2, seconds(10, 25, 75, Slow))
 	require.Equal(t, "FAILING 50 slow[2] [3]", summarize(Merge(reports)))

@@ -61,6 +61,7 @@ func (topics topicsByName) add(part *walbridgev1.DirectTopic) {
 		sum.Cause = previous.GetCause()
 		sum.Leader = previous.GetLeader()
 		sum.RelayTopics = previous.GetRelayTopics()
+		sum.HasImbalancedLeaders = previous.GetHasImbalancedLeaders()
 	}
 	topics[part.GetTopic()] = sum
 }
@@ -87,6 +88,7 @@ func explainPolicy(topic *walbridgev1.DirectTopic, routes []*walbridgev1.TopicRo
 		}
 		topic.Cause.Detail = route.GetReason()
 		topic.Cause.Remedy = route.GetRemedy()
+		topic.HasImbalancedLeaders = route.GetDirectPartitions() > 0
 		if route.GetRule() == walbridgev1.TopicRule_TOPIC_RULE_NONE {
 			topic.RelayTopics = topiclist.Append(selection, topic.Topic)
 		}
