@@ -7,13 +7,17 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/oklog/ulid/v2"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/latency"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
 	"github.com/walbridge/walbridge/server/daemon"
 	"github.com/walbridge/walbridge/server/format/frame"
 )
@@ -111,4 +115,28 @@ func (r *testDaemon) listFrames(t *testing.T, req *walbridgev1.ListFramesRequest
 	frames, err := receiveAll(r.client.ListFrames(t.Context(), req))
 	require.NoError(t, err)
 	return frames
+}
+
+// A broker writes hundreds of objects a minute, so a listing that read one at a time would hardly keep up with it.
+func TestListReadsSeveralObjectsAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const objects = 200
+		r := startOn(t, bufconn.Listen(1<<20), func(o *daemon.Options) {
+			for i := range o.Zones {
+				o.Zones[i].Bucket = catalogtest.NewModeledBucket(latency.Standard)
+			}
+		})
+		var names []string
+		for range objects {
+			resp := r.upload(t)
+			extent, err := frame.ParseExtent(resp.GetLocation())
+			require.NoError(t, err)
+			names = append(names, extent.Object.Name(cluster))
+		}
+		slices.Sort(names)
+		start := time.Now()
+		require.Equal(t, names, r.list(t, &walbridgev1.ListFramesRequest{}))
+		t.Logf("%d objects took %v", objects, time.Since(start))
+		require.Less(t, time.Since(start), objects*10*time.Millisecond)
+	})
 }

@@ -1,11 +1,13 @@
 package rpc
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"slices"
 	"strings"
+	"sync"
 
 	"google.golang.org/grpc"
 
@@ -15,6 +17,9 @@ import (
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/format/frame"
 )
+
+// listReaders is the number of objects that a listing reads at once. Each reader holds one index in memory.
+const listReaders = 8
 
 type listStream = grpc.ServerStreamingServer[walbridgev1.ListFramesResponse]
 
@@ -50,27 +55,67 @@ func (s *Service) listWindow(dir string, r *walbridgev1.ListFramesRequest, strea
 	if err != nil {
 		return fmt.Errorf("list %s: %w", dir, err)
 	}
-	for _, object := range w.Objects {
-		if object.Name < r.GetStartAt() {
-			continue
+	objects := slices.DeleteFunc(w.Objects, func(o backends.Object) bool { return o.Name < r.GetStartAt() })
+
+	// Each object has a reader, which waits with one response until the earlier objects have been sent.
+	ctx, cancel := context.WithCancel(stream.Context())
+	var readers sync.WaitGroup
+	defer readers.Wait()
+	defer cancel()
+	var listings []*objectListing
+	for i := range objects {
+		for len(listings) < min(i+listReaders, len(objects)) {
+			object, listing := objects[len(listings)], &objectListing{responses: make(chan *walbridgev1.ListFramesResponse)}
+			listings = append(listings, listing)
+			readers.Go(func() {
+				defer close(listing.responses)
+				listing.err = s.listObject(ctx, object, r.GetTopic(), func(response *walbridgev1.ListFramesResponse) error {
+					return listing.put(ctx, response)
+				})
+			})
 		}
-		_, id, _ := frame.ParseName(object.Name) // ListWindow returns only valid names.
-		if err := s.listObject(object, id, r.GetTopic(), stream); err != nil {
+		if err := listings[i].sendTo(stream); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// objectListing passes the responses for one object from its reader to the stream.
+type objectListing struct {
+	responses chan *walbridgev1.ListFramesResponse
+	// err is valid once responses is closed.
+	err error
+}
+
+func (l *objectListing) put(ctx context.Context, response *walbridgev1.ListFramesResponse) error {
+	select {
+	case l.responses <- response:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (l *objectListing) sendTo(stream listStream) error {
+	for response := range l.responses {
+		if err := stream.Send(response); err != nil {
+			return err
+		}
+	}
+	return l.err
+}
+
 // listObject streams the indexes of an object's frames. If topic is not empty, it skips frames without that topic. A
 // corrupt object is reported in a response, and does not end the listing.
-func (s *Service) listObject(object backends.Object, id frame.ObjectID, topic string, stream listStream) error {
-	for f, err := range catalog.Frames(stream.Context(), s.broker.Bucket, object, frame.IndexOnly) {
+func (s *Service) listObject(ctx context.Context, object backends.Object, topic string, send func(*walbridgev1.ListFramesResponse) error) error {
+	_, id, _ := frame.ParseName(object.Name) // ListWindow returns only valid names.
+	for f, err := range catalog.Frames(ctx, s.broker.Bucket, object, frame.IndexOnly) {
 		switch {
 		case errors.Is(err, backends.ErrNotFound):
 			return nil // Deleted since it was listed.
 		case errors.Is(err, backends.ErrChecksum):
-			return stream.Send(&walbridgev1.ListFramesResponse{Object: object.Name, Error: err.Error()})
+			return send(&walbridgev1.ListFramesResponse{Object: object.Name, Error: err.Error()})
 		case err != nil:
 			return fmt.Errorf("read %s: %w", object.Name, err)
 		}
@@ -85,7 +130,7 @@ func (s *Service) listObject(object backends.Object, id frame.ObjectID, topic st
 				return err
 			}
 		}
-		if err := stream.Send(response); err != nil {
+		if err := send(response); err != nil {
 			return err
 		}
 	}
