@@ -33,21 +33,21 @@ func ParseProperties(text string) (map[string]string, error) {
 	lines = append(lines, "") // This line ends the continuation of a last line that ends in a backslash.
 
 	properties := map[string]string{}
-	continued := "" // the earlier lines of the current logical line
+	var continued strings.Builder // the earlier lines of the current logical line
 	for i, line := range lines {
 		line = strings.TrimLeft(line, propertiesSpace)
 		isBlankOrComment := line == "" || line[0] == '#' || line[0] == '!'
-		if continued == "" && isBlankOrComment {
+		if continued.Len() == 0 && isBlankOrComment {
 			continue
 		}
 		trailingBackslashes := len(line) - len(strings.TrimRight(line, `\`))
 		if trailingBackslashes%2 == 1 { // The last backslash is not escaped, so it continues the line.
-			continued += line[:len(line)-1]
+			continued.WriteString(line[:len(line)-1])
 			continue
 		}
 
-		groups := propertyLine.FindStringSubmatch(continued + line)
-		continued = ""
+		groups := propertyLine.FindStringSubmatch(continued.String() + line)
+		continued.Reset()
 		key, isValidKey := unescapeProperty(groups[1])
 		value, isValidValue := unescapeProperty(groups[2])
 		if !isValidKey || !isValidValue {
