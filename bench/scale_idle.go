@@ -93,9 +93,10 @@ func otherTopics(count int) string {
 
 // startIdle starts a cluster in which every partition without a follower has one record.
 func startIdle(t *trial, topics int, isStock bool) *idleBed {
+	// The live objects must fill less than a third of the heap. Otherwise the collector marks them again and again.
 	bed, err := testbed.Start(t.ctx, testbed.Config{
 		Dir: t.tempDir(testbed.TmpfsDir()), Zones: 2, BucketOnlyZones: 1, Stock: isStock, NoProxies: true, Benchmark: true,
-		Kafka: kafka.Config{Heap: "1g", Options: []string{clients.OnlyC1}, Properties: map[string]string{"broker.session.timeout.ms": "30000"}},
+		Kafka: kafka.Config{Heap: "3g", Options: []string{clients.OnlyC1}, Properties: map[string]string{"broker.session.timeout.ms": "30000"}},
 	})
 	require.NoError(t, err)
 	t.stopWith(bed.Close)
