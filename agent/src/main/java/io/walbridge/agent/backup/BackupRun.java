@@ -159,7 +159,7 @@ final class BackupRun {
 
     /** Returns the state of the uploads, and the retention pins if they are known. */
     AgentReport.Builder report() {
-        AgentReport.Builder report = AgentReport.newBuilder().setPartitions(status.partitions()).setLagRecords(status.lagRecords());
+        AgentReport.Builder report = AgentReport.newBuilder().setPartitions(registry.current().size()).setLagRecords(status.lagRecords());
         long nowNanos = System.nanoTime();
         Duration lag = status.sampleLag(nowNanos);
         report.setLagMs(lag.toMillis()).setEarlierLagMs(lagHistory.add(nowNanos, lag).toMillis());

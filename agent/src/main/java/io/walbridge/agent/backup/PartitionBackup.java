@@ -34,8 +34,13 @@ final class PartitionBackup {
     private final AppendTimes appendTimes = new AppendTimes();
     /** The log end offset when the upload began. The log is restorable once it has been uploaded this far. */
     private volatile long initialLogEnd;
-    /** The log end offset at which the upload was last found to have caught up, or -1. */
-    private volatile long caughtUpAt = -1;
+    /** Whether the upload has caught up, and nothing has happened since. */
+    private volatile boolean isQuiet;
+    /** The log end offset at which it has last caught up. */
+    private volatile long caughtUpAt;
+    /** The time of the previous {@link #sampleTailLag}, if that has found the upload quiet. Guarded by this object's lock. */
+    private long quietAtNanos;
+    private boolean wasQuietAtSample;
     private final long initialStart;
     private final SkippedRanges skipped = new SkippedRanges();
     private final Queue<UploadCursor> reuploads = new ConcurrentLinkedQueue<>();
@@ -52,6 +57,7 @@ final class PartitionBackup {
         this.isSynchronous = isSynchronous;
         this.initialStart = initialStart;
         tail.takeOverFrom(backlog);
+        tail.setAppendListener(this::markBusy);
         cursors().forEach(cursor -> cursor.skipInto(skipped));
     }
 
@@ -107,6 +113,7 @@ final class PartitionBackup {
         UploadCursor cursor = backlog.forRange(start, end);
         cursor.skipInto(skipped);
         reuploads.add(cursor);
+        markBusy();
         cursor.begin();
     }
 
@@ -142,24 +149,48 @@ final class PartitionBackup {
         return cursors().stream().mapToLong(UploadCursor::lag).sum();
     }
 
-    /** Whether the log is restorable, and nothing remains to be uploaded. Until the next append, that takes one read of the log end. */
+    /** Whether the log is restorable, and nothing remains to be uploaded. Until the next append, it reads only a flag. */
     boolean isCaughtUp() {
-        long logEnd = leader().logEndOffset();
-        if (logEnd == caughtUpAt && reuploads.isEmpty()) {
+        if (isQuiet) {
             return true;
         }
+        long logEnd = leader().logEndOffset();
         if (lag() > 0 || !isRestorable()) {
             return false;
         }
         caughtUpAt = logEnd;
-        return true;
+        isQuiet = true;
+        if (leader().logEndOffset() != logEnd || lag() > 0) { // That markBusy may have come before the flag was set.
+            isQuiet = false;
+        }
+        return isQuiet;
+    }
+
+    /** Returns the log end offset at which {@link #isCaughtUp} has last been true. */
+    long caughtUpAt() {
+        return caughtUpAt;
+    }
+
+    /** Call this after the upload has got something to do. */
+    void markBusy() {
+        if (isQuiet) {
+            isQuiet = false;
+        }
     }
 
     /** Returns how long the tail's first missing record has been in the log. See {@link AppendTimes#sampleLag}. */
-    Duration sampleTailLag(long nowNanos) {
-        long logEnd = tail.targetOffset();
-        long firstMissing = logEnd == caughtUpAt ? logEnd : Math.max(tail.storedEnd(), leader().localLogStartOffset());
-        return appendTimes.sampleLag(nowNanos, firstMissing, logEnd);
+    synchronized Duration sampleTailLag(long nowNanos) {
+        if (isQuiet) {
+            quietAtNanos = nowNanos;
+            wasQuietAtSample = true;
+            return Duration.ZERO;
+        }
+        if (wasQuietAtSample) {
+            wasQuietAtSample = false;
+            appendTimes.sampleLag(quietAtNanos, caughtUpAt, caughtUpAt);
+        }
+        long firstMissing = Math.max(tail.storedEnd(), leader().localLogStartOffset());
+        return appendTimes.sampleLag(nowNanos, firstMissing, tail.targetOffset());
     }
 
     /** Whether the log can be restored from its start, except for recent appends. */

@@ -3,15 +3,19 @@ package io.walbridge.agent.backup;
 
 import io.walbridge.agent.broker.LeaderPartition;
 
-/** Detects whether a partition's pin may have changed, from a few values that are much cheaper to read than the pin. Not thread-safe. */
+/**
+ * Detects whether a partition's pin has changed, from a few values that are much cheaper to read than the pin. It misses the progress of
+ * tiered storage, which therefore waits for the next report of all pins. Until then, a restore would only start earlier. Not thread-safe.
+ */
 final class PinInputs {
     private final LeaderPartition leader;
     private final PartitionBackup upload;
     private final Object config;
+    /** Such a pin always counts as changed, because its groups are read later than its offsets. */
+    private final boolean hasGroups;
     private long logStart;
-    private long firstUntiered;
     private long highWatermark;
-    private long logEnd;
+    private long uploadedEnd;
     private boolean isCaughtUp;
 
     /**
@@ -23,6 +27,7 @@ final class PinInputs {
         this.leader = leader;
         this.upload = upload;
         config = leader.configVersion();
+        hasGroups = leader.id().topic().equals(GroupReader.OFFSETS_TOPIC);
         update();
     }
 
@@ -30,7 +35,7 @@ final class PinInputs {
         return leader;
     }
 
-    /** Whether the leadership, the log and its configuration are the same as at first. Kafka changes them some time after the metadata. */
+    /** Whether the leadership, the log and its configuration are the same as at first. */
     boolean isValid() {
         return leader.configVersion() == config && leader.isCurrent();
     }
@@ -38,16 +43,14 @@ final class PinInputs {
     /** Reads the values again, and returns whether the pin may have changed since they were last read. */
     boolean update() {
         long newLogStart = leader.logStartOffset();
-        long newFirstUntiered = leader.firstUntieredOffset();
         long newHighWatermark = leader.highWatermark();
-        long newLogEnd = leader.logEndOffset();
         boolean wasCaughtUp = isCaughtUp;
         isCaughtUp = upload == null || upload.isCaughtUp();
-        boolean hasMoved = newLogStart != logStart || newFirstUntiered != firstUntiered || newHighWatermark != highWatermark || newLogEnd != logEnd;
+        long newUploadedEnd = upload == null ? 0 : upload.caughtUpAt();
+        boolean hasMoved = newLogStart != logStart || newHighWatermark != highWatermark || newUploadedEnd != uploadedEnd;
         logStart = newLogStart;
-        firstUntiered = newFirstUntiered;
         highWatermark = newHighWatermark;
-        logEnd = newLogEnd;
-        return hasMoved || !wasCaughtUp || !isCaughtUp;
+        uploadedEnd = newUploadedEnd;
+        return hasMoved || hasGroups || !wasCaughtUp || !isCaughtUp;
     }
 }

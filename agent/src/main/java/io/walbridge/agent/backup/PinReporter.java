@@ -3,6 +3,7 @@ package io.walbridge.agent.backup;
 
 import io.walbridge.agent.broker.Broker;
 import io.walbridge.agent.broker.LeaderPartition;
+import io.walbridge.agent.broker.LogCheckTimer;
 import io.walbridge.proto.frame.v1.EpochStart;
 import io.walbridge.proto.frame.v1.Pin;
 import io.walbridge.proto.frame.v1.TopicSettings;
@@ -51,14 +52,15 @@ final class PinReporter {
     private Baseline baseline;
     /** Whether the daemon has the pins of the last report. */
     private boolean isAcknowledged;
+    private final LogCheckTimer logCheck = new LogCheckTimer();
 
     /** The partitions and the settings that apply until the metadata, the selection or the uploads change. */
     private record Baseline(long version, Backup backup, List<PinInputs> partitions, Map<Uuid, TopicSettings> settings) {
-        boolean appliesTo(Broker broker, Backup current) {
-            return version == broker.leadershipVersion()
+        boolean appliesTo(long currentVersion, Backup current, boolean checksLogs) {
+            return version == currentVersion
                     && backup.isSelected().equals(current.isSelected())
                     && backup.uploads().equals(current.uploads())
-                    && partitions.stream().allMatch(PinInputs::isValid);
+                    && (!checksLogs || partitions.stream().allMatch(PinInputs::isValid));
         }
     }
 
@@ -76,7 +78,9 @@ final class PinReporter {
 
     /** Adds the pins to a report if they are known: only the changed ones if the daemon has the others, and otherwise all. */
     synchronized void addTo(AgentReport.Builder report, Broker broker, Backup backup, long nowNanos) {
-        boolean mayOmitUnchanged = isAcknowledged && baseline != null && baseline.appliesTo(broker, backup);
+        long version = broker.leadershipVersion();
+        boolean checksLogs = logCheck.isDue(version, nowNanos);
+        boolean mayOmitUnchanged = isAcknowledged && baseline != null && baseline.appliesTo(version, backup, checksLogs);
         isAcknowledged = false;
         if (mayOmitUnchanged) {
             newPins(broker, backup).map(pins -> addChanged(pins, broker, backup)).ifPresent(report::setChangedPins);
@@ -129,10 +133,9 @@ final class PinReporter {
         return withDeletions(pins);
     }
 
-    /** A partition of __consumer_offsets always counts as changed, because its groups are read later than its offsets. */
     private RetentionPins addChanged(RetentionPins.Builder pins, Broker broker, Backup backup) {
         for (PinInputs partition : baseline.partitions()) {
-            if (partition.update() || partition.leader().id().topic().equals(GroupReader.OFFSETS_TOPIC)) {
+            if (partition.update()) {
                 addPin(pins, broker, partition.leader(), backup);
             }
         }

@@ -312,7 +312,10 @@ final class UploadRegistry {
 
     /** Schedules a scan of a partition with unread records, in case the notification of an append was missed. */
     private static void rescanIfUnread(PartitionBackup upload) {
-        upload.cursors().stream().filter(UploadCursor::hasUnread).forEach(UploadCursor::markDirty);
+        upload.cursors().stream().filter(UploadCursor::hasUnread).forEach(cursor -> {
+            upload.markBusy();
+            cursor.markDirty();
+        });
     }
 
     /** Verifies in the order of the uploads, so that the daemon can search each archived window once for all of its sections. */

@@ -42,7 +42,11 @@ record UploadStatus(UploadRegistry registry, List<UploadEngine> engines) {
 
     /** Returns the highest lag of any partition's new records. Each call is also a sample for the later ones. */
     Duration sampleLag(long nowNanos) {
-        return active().map(upload -> upload.sampleTailLag(nowNanos)).max(Comparator.naturalOrder()).orElse(Duration.ZERO);
+        return registry.current().stream()
+                .filter(upload -> upload.isCaughtUp() || upload.leader().isStillLeader())
+                .map(upload -> upload.sampleTailLag(nowNanos))
+                .max(Comparator.naturalOrder())
+                .orElse(Duration.ZERO);
     }
 
     Map<String, Long> storedStarts() {

@@ -34,6 +34,9 @@ public final class Checkpointer implements Runnable {
     private final CountDownLatch stopSignal = new CountDownLatch(1);
     /** The content of each directory's file, as last read or written. An unchanged file is not written again. */
     private final Map<Path, Set<UploadPosition>> fileContents = new HashMap<>();
+    /** The last positions, and the same by directory. Comparing them is much cheaper than grouping them again. */
+    private List<UploadPosition> groupedPositions = List.of();
+    private Map<Path, Set<UploadPosition>> byDirectory = Map.of();
 
     /**
      * @param directories the log directories, by their ids
@@ -87,7 +90,11 @@ public final class Checkpointer implements Runnable {
             return;
         }
         try {
-            Map<Path, Set<UploadPosition>> byDirectory = latestPositionsByDirectory();
+            List<UploadPosition> current = positions.get();
+            if (!current.equals(groupedPositions)) {
+                byDirectory = latestByDirectory(current);
+                groupedPositions = current;
+            }
             for (Path directory : directories.values()) {
                 writeIfChanged(directory, byDirectory.getOrDefault(directory, Set.of()));
             }
@@ -98,16 +105,16 @@ public final class Checkpointer implements Runnable {
         }
     }
 
-    private Map<Path, Set<UploadPosition>> latestPositionsByDirectory() {
+    private Map<Path, Set<UploadPosition>> latestByDirectory(List<UploadPosition> all) {
         Map<TopicPartition, UploadPosition> latest = new HashMap<>();
-        for (UploadPosition position : positions.get()) {
+        for (UploadPosition position : all) {
             latest.put(position.id().topicPartition(), position);
         }
-        Map<Path, Set<UploadPosition>> byDirectory = new HashMap<>();
+        Map<Path, Set<UploadPosition>> grouped = new HashMap<>();
         for (UploadPosition position : latest.values()) {
-            byDirectory.computeIfAbsent(directoryFor(position), directory -> new HashSet<>()).add(position);
+            grouped.computeIfAbsent(directoryFor(position), directory -> new HashSet<>()).add(position);
         }
-        return byDirectory;
+        return grouped;
     }
 
     /** Returns the log's own directory if it is known. Any other directory works too, because all checkpoints are loaded. */
@@ -119,6 +126,7 @@ public final class Checkpointer implements Runnable {
     /** A failure does not affect the other directories. */
     private void writeIfChanged(Path directory, Set<UploadPosition> content) {
         if (content.equals(fileContents.getOrDefault(directory, Set.of()))) {
+            fileContents.put(directory, content); // The next comparison is then one of references.
             return;
         }
         try {

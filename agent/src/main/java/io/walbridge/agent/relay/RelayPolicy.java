@@ -62,6 +62,8 @@ final class RelayPolicy implements UploadPolicy {
     private volatile Map<Uuid, Set<Integer>> topics = Map.of();
     /** The names of the keys of {@link #uploads}. */
     private volatile Set<TopicPartition> uploadedNames = Set.of();
+    /** Set by an append to a log that has replaced an uploaded one. A move to another log directory has no other event. */
+    private volatile boolean hasLogMoved;
     /** A permit ends the current upload interval. */
     private final Semaphore intervalEnd = new Semaphore(0);
 
@@ -69,7 +71,6 @@ final class RelayPolicy implements UploadPolicy {
     private Map<Uuid, Set<Integer>> seenTopics = Map.of();
     private long seenVersion = -1;
     private long lagCheckedAt = System.nanoTime();
-    private long logsCheckedAt = lagCheckedAt;
     private Map<UploadCursor, Long> logEndAtLastCheck = Map.of();
 
     RelayPolicy(Broker broker, DirtyPartitions dirtyPartitions, RelayIndex index, LogThrottle throttle) {
@@ -115,9 +116,10 @@ final class RelayPolicy implements UploadPolicy {
         intervalEnd.drainPermits(); // This scan finds the markers that have been appended so far.
         Map<Uuid, Set<Integer>> relayed = topics;
         long version = broker.leadershipVersion();
-        if (relayed == seenTopics && version == seenVersion && !hasLogMoved(now)) {
+        if (relayed == seenTopics && version == seenVersion && !hasLogMoved) {
             return;
         }
+        hasLogMoved = false;
         Set<LeaderPartition> leaders = new HashSet<>(broker.leaderPartitions(relayed.keySet()));
         leaders.removeIf(leader -> !leader.isReplicated()
                 || relayed.get(leader.id().topicId()).contains(leader.id().partition()));
@@ -128,20 +130,16 @@ final class RelayPolicy implements UploadPolicy {
         seenVersion = version;
     }
 
-    /** Whether an uploaded log has been replaced, which has no event. It checks that only once in a while. */
-    private boolean hasLogMoved(long now) {
-        if (now - logsCheckedAt < MAX_LAG.toNanos()) {
-            return false;
-        }
-        logsCheckedAt = now;
-        return !uploads.keySet().stream().allMatch(LeaderPartition::isCurrent);
-    }
-
     private UploadCursor begin(LeaderPartition leader) {
         long logEnd = leader.logEndOffset();
         // The upload starts at the log end, so all of its batches have the current leader epoch.
         NavigableMap<Integer, Long> epochHistory = new TreeMap<>(Map.of(leader.leaderEpoch(), logEnd));
         UploadCursor upload = new UploadCursor(leader, epochHistory, dirtyPartitions, logEnd);
+        upload.setAppendListener(() -> {
+            if (!leader.isCurrent()) {
+                hasLogMoved = true;
+            }
+        });
         index.begin(leader, logEnd);
         upload.begin();
         return upload;

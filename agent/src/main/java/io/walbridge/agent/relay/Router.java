@@ -8,7 +8,6 @@ import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.proto.v1.ClientTraffic;
 import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.TopicTraffic;
-import io.walbridge.proto.v1.TrafficReport;
 import io.walbridge.shim.ProtoMapping;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.ConfigException;
@@ -69,9 +68,13 @@ final class Router implements WorkerLoop.Step {
     private long nextOpenAt = sampledAt;
     /** The routes that apply while the storage manager is available. */
     private LeaderRoutes decided = LeaderRoutes.NONE;
+    /** The last decision, or null. It is not repeated while all topics are quiet. */
+    private Decision decision;
     /** The first report opens the session with the daemon, so a failure before that report is not worth a warning. */
     private boolean hasReported;
     private Failure loggedFailure;
+
+    private record Decision(List<TopicTraffic> topics, Set<Integer> readers, LeaderRoutes routes, List<TopicTraffic> reported) {}
 
     /**
      * @param clients returns the traffic of the clients, which the reports also carry
@@ -196,24 +199,25 @@ final class Router implements WorkerLoop.Step {
             // After a withdrawal no topics are reported, so that the daemon does not take their direct fetches for a fault.
             List<TopicTraffic> topics = isWithdrawn ? List.of() : traffic.sample(currentSelector, maxLag);
             Set<Integer> readers = LeaderRoutes.readers(followers.withRelayEnabled(), zones, brokerId);
-            decided = LeaderRoutes.decide(topics, readers);
-            report.setTraffic(describeTraffic(topics, sampleInterval));
+            if (decision == null || !decision.topics().equals(topics) || !decision.readers().equals(readers)) {
+                LeaderRoutes routes = LeaderRoutes.decide(topics, readers);
+                decision = new Decision(topics, readers, routes, withRoutes(topics, routes));
+            }
+            decided = decision.routes();
+            report.getTrafficBuilder()
+                    .setIntervalMillis((int) sampleInterval.toMillis())
+                    .setReplicaFetchers(view.config().getInt("num.replica.fetchers"))
+                    .addAllTopics(decision.reported());
         }
         storage.report(report.build());
         hasReported = true;
     }
 
     /** Returns the topics' traffic, together with the route that has been decided for each topic. */
-    private TrafficReport describeTraffic(List<TopicTraffic> topics, Duration sampleInterval) {
-        TrafficReport.Builder report = TrafficReport.newBuilder()
-                .setIntervalMillis((int) sampleInterval.toMillis())
-                .setReplicaFetchers(view.config().getInt("num.replica.fetchers"));
-        for (TopicTraffic topic : topics) {
-            Uuid topicId = ProtoMapping.uuid(topic.getTopicId());
-            boolean isRelayed = decided.topics().containsKey(topicId);
-            report.addTopics(topic.toBuilder().setRelayed(isRelayed));
-        }
-        return report.build();
+    private static List<TopicTraffic> withRoutes(List<TopicTraffic> topics, LeaderRoutes routes) {
+        return topics.stream()
+                .map(topic -> topic.toBuilder().setRelayed(routes.topics().containsKey(ProtoMapping.uuid(topic.getTopicId()))).build())
+                .toList();
     }
 
     private void apply(LeaderRoutes routes) {

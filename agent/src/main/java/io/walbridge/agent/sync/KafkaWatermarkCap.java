@@ -9,6 +9,7 @@ import io.walbridge.agent.broker.BrokerState;
 import io.walbridge.agent.broker.DynamicSettings;
 import io.walbridge.agent.broker.KafkaLeaderPartition;
 import io.walbridge.agent.broker.LeaderPartition;
+import io.walbridge.agent.broker.LogCheckTimer;
 import io.walbridge.agent.broker.LogHooks;
 import io.walbridge.agent.broker.MetaProperties;
 import io.walbridge.agent.broker.TopicPatterns;
@@ -64,6 +65,7 @@ public final class KafkaWatermarkCap extends DynamicSettings implements Watermar
     private final LogThrottle throttle = new LogThrottle(Duration.ofMinutes(1));
     /** Raises high watermarks. That takes Kafka's locks and reads logs, so no thread that may block or be interrupted can do it. */
     private final Executor executor = Threads.onDemand(1, Threads.factory("walbridge-sync-", KafkaWatermarkCap.class.getClassLoader()));
+    private final LogCheckTimer logCheck = new LogCheckTimer();
     private volatile SyncLeaders syncLeaders = new SyncLeaders(-1, null, List.of());
 
     /** The selected partitions that the broker has led at one leadership version. */
@@ -234,7 +236,8 @@ public final class KafkaWatermarkCap extends DynamicSettings implements Watermar
         long version = broker.leadershipVersion();
         TopicPatterns patterns = topics.patterns();
         SyncLeaders known = syncLeaders;
-        if (known.version() != version || known.patterns() != patterns || !known.leaders().stream().allMatch(SyncLeader::isCurrent)) {
+        boolean hasLogChanged = logCheck.isDue(version, System.nanoTime()) && !known.leaders().stream().allMatch(SyncLeader::isCurrent);
+        if (known.version() != version || known.patterns() != patterns || hasLogChanged) {
             known = new SyncLeaders(version, patterns, broker.leaderPartitions().stream()
                     .filter(leader -> topics.contains(leader.id().topic()))
                     .sorted(Comparator.comparing((LeaderPartition leader) -> leader.id().topic()).thenComparing(leader -> leader.id().partition()))

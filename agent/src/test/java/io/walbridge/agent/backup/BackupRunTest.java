@@ -85,6 +85,19 @@ class BackupRunTest extends UploadTest {
     }
 
     @Test
+    void theLagOfAQuietPartitionBeginsWithItsAppend() {
+        FakePartition partition = uploaded(3);
+        long hour = Duration.ofHours(1).toNanos();
+        status.sampleLag(0);
+        status.sampleLag(5 * hour);
+        storage.down = true;
+        append(partition, random, 3);
+        assertTrue(status.lagRecords() > 0);
+        long lagNanos = status.sampleLag(6 * hour).toNanos();
+        assertTrue(lagNanos > 0 && lagNanos <= hour, lagNanos + " ns");
+    }
+
+    @Test
     void uploadsOnlySelectedLeaderPartitions() {
         FakePartition other = broker.create("other", 0);
         other.lead(1);

@@ -65,6 +65,7 @@ public final class LeaderTraffic {
         /** The bytes that have been appended since the previous sample. */
         final AtomicLong bytes = new AtomicLong();
         final AtomicLong appends = new AtomicLong();
+        volatile Topic topic;
     }
 
     /** @param kafkaPartition a kafka.cluster.Partition */
@@ -79,19 +80,12 @@ public final class LeaderTraffic {
         final List<LedPartition> partitions = new ArrayList<>();
         /** The latest sample if it has found no append and no follower that is behind, and otherwise null. */
         TopicTraffic quietSample;
+        /** Whether a partition has had an append since that sample began. */
+        volatile boolean hasAppends;
 
         Topic(TopicTraffic description, Map<?, ?> registrations) {
             this.description = description;
             this.registrations = registrations;
-        }
-
-        boolean hasAppends() {
-            for (LedPartition partition : partitions) {
-                if (partition.state.appends.get() > 0) {
-                    return true;
-                }
-            }
-            return false;
         }
     }
 
@@ -117,6 +111,10 @@ public final class LeaderTraffic {
         int bytes = (int) hooks.recordsSize.invokeExact(records);
         state.bytes.addAndGet(bytes);
         state.appends.incrementAndGet();
+        Topic topic = state.topic;
+        if (topic != null && !topic.hasAppends) {
+            topic.hasAppends = true;
+        }
         if (isFromCoordinator) {
             onTransactionMarker.accept(name);
         }
@@ -139,7 +137,7 @@ public final class LeaderTraffic {
             listIfChanged(rules);
             List<TopicTraffic> samples = new ArrayList<>(topics.size());
             for (Topic topic : topics) {
-                samples.add(topic.quietSample != null && !topic.hasAppends() ? topic.quietSample : sampleTopic(topic, maxLag));
+                samples.add(topic.quietSample != null && !topic.hasAppends ? topic.quietSample : sampleTopic(topic, maxLag));
             }
             return samples;
         });
@@ -175,6 +173,7 @@ public final class LeaderTraffic {
                 Object registration = topic.registrations.get(name.partition());
                 boolean expectsLeaderChange = registration != null && assignmentOf(registration).expectsLeaderChange();
                 PartitionState state = partitions.computeIfAbsent(name, key -> new PartitionState());
+                state.topic = topic;
                 topic.partitions.add(new LedPartition(partition, name.partition(), state, expectsLeaderChange));
                 found.add(name);
             }
@@ -204,6 +203,8 @@ public final class LeaderTraffic {
         TopicTraffic.Builder traffic = topic.description.toBuilder();
         Map<Integer, TopicFollower.Builder> followers = new TreeMap<>();
         boolean isQuiet = true;
+        topic.quietSample = null;
+        topic.hasAppends = false;
         for (LedPartition partition : topic.partitions) {
             isQuiet &= moveAppends(partition, traffic) == 0;
             isQuiet &= sampleFollowers(partition, followers, maxLag);
@@ -219,7 +220,7 @@ public final class LeaderTraffic {
      * partition's leader is about to change.
      */
     private static long moveAppends(LedPartition partition, TopicTraffic.Builder traffic) {
-        long appends = partition.state.appends.getAndSet(0); // It is read first, so that no bytes stay behind without an append.
+        long appends = partition.state.appends.getAndSet(0);
         long bytes = partition.state.bytes.getAndSet(0);
         traffic.setPartitions(traffic.getPartitions() + 1);
         traffic.setBytes(traffic.getBytes() + bytes);
