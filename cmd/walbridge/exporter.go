@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"strings"
 	"sync/atomic"
@@ -74,6 +75,10 @@ labeled "(other)". The metrics have no authentication, and reveal the names of t
 }
 
 func (o *exporterOptions) run(ctx context.Context, stderr io.Writer) error {
+	overrides, err := readPrices(o.prices)
+	if err != nil {
+		return err
+	}
 	kafka, err := o.kafka.connect(ctx)
 	if err != nil {
 		return err
@@ -87,7 +92,7 @@ func (o *exporterOptions) run(ctx context.Context, stderr io.Writer) error {
 	if err = o.subnets.check(first.Cluster); err != nil {
 		return err
 	}
-	options, err := o.metricsOptions(first.Cluster)
+	options, err := o.metricsOptions(first.Cluster, overrides)
 	if err != nil {
 		return exitError{exitUsage, err}
 	}
@@ -124,14 +129,10 @@ func (o *exporterOptions) run(ctx context.Context, stderr io.Writer) error {
 }
 
 // metricsOptions returns the exporter's options, with the cluster's prices.
-func (o *exporterOptions) metricsOptions(c cluster.Cluster) (exporter.Options, error) {
+func (o *exporterOptions) metricsOptions(c cluster.Cluster, overrides cost.Prices) (exporter.Options, error) {
 	cloud := o.cloud.prices(c)
 	prices := cloud.Prices[cost.Zonal]
-	if o.prices != "" {
-		if err := prices.Replace(o.prices); err != nil {
-			return exporter.Options{}, fmt.Errorf("--prices: %w", err)
-		}
-	}
+	maps.Copy(prices, overrides)
 	if _, isKnown := prices[cost.CrossZone]; !isKnown {
 		return exporter.Options{}, fmt.Errorf("cannot detect the cloud from the zones %s: pass --cloud, or --prices with a file that sets %v",
 			strings.Join(c.Zones(), ", "), cost.CrossZone)

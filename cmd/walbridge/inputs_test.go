@@ -18,6 +18,8 @@ func TestOversizedFilesAreRefused(t *testing.T) {
 	defer broker.Close()
 	bootstrap := " --bootstrap-server " + broker.Addr().String()
 	for command, limit := range map[string]string{
+		"savings" + bootstrap + " --prices":                   "64 KiB",
+		"exporter" + bootstrap + " --prices":                  "64 KiB",
 		"config check":                                        "64 KiB",
 		"status --config":                                     "64 KiB",
 		"savings" + bootstrap + " --latencies":                "16 MiB",

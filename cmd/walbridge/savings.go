@@ -159,6 +159,10 @@ func (o *savingsOptions) buildReport(ctx context.Context, stderr io.Writer) (*pl
 			return nil, usageErrorf("--latencies: %w", err)
 		}
 	}
+	overrides, err := readPrices(o.prices)
+	if err != nil {
+		return nil, err
+	}
 	kafka, err := o.kafka.connect(ctx)
 	if err != nil {
 		return nil, err
@@ -186,9 +190,7 @@ func (o *savingsOptions) buildReport(ctx context.Context, stderr io.Writer) (*pl
 
 	cloud := o.cloud.prices(described)
 	cloud.Name = cmp.Or(cloud.Name, o.prices)
-	if err := o.overridePrices(cloud); err != nil {
-		return nil, exitError{exitUsage, err}
-	}
+	plan.OverridePrices(cloud, cmp.Or(cost.Class(o.bucketClass), cost.Zonal), overrides)
 	if plan.NoBillReason(described, cloud) != "" {
 		return plan.NewUnmeasuredReport(described, cloud, time.Now()), nil
 	}
@@ -239,15 +241,14 @@ func (o *savingsOptions) measureLogs(
 	})
 }
 
-// overridePrices applies --prices.
-func (o *savingsOptions) overridePrices(cloud cost.Cloud) error {
-	if o.prices == "" {
-		return nil
-	}
+// readPrices returns the overrides in the file of --prices, which is optional. Its errors are usage errors.
+func readPrices(path string) (cost.Prices, error) {
 	overrides := cost.Prices{}
-	if err := overrides.Replace(o.prices); err != nil {
-		return err
+	if path == "" {
+		return overrides, nil
 	}
-	plan.OverridePrices(cloud, cmp.Or(cost.Class(o.bucketClass), cost.Zonal), overrides)
-	return nil
+	if err := overrides.Replace(path); err != nil {
+		return nil, usageErrorf("--prices: %w", err)
+	}
+	return overrides, nil
 }
