@@ -15,7 +15,7 @@ const (
 	scannedWindowBytes = indexBudgetBytes / 64
 
 	// minReadAheadBytes and maxReadAheadBytes bound the bytes of the reads of records that are started ahead of their use.
-	minReadAheadBytes, maxReadAheadBytes = 32 << 20, 128 << 20
+	minReadAheadBytes, maxReadAheadBytes = 24 << 20, 128 << 20
 	// readAheadShare divides the size of all selected records to give another bound. A short recovery is not worth more memory.
 	readAheadShare = 512
 	// maxFastRead is the longest read that lets the read-ahead grow. Slower reads may have saturated the network, so that more of them
