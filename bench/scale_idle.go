@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/walbridge/walbridge/bench/clients"
 	"github.com/walbridge/walbridge/integration/harness/await"
@@ -136,6 +135,9 @@ func (b *idleBed) awaitServing(t *trial) {
 	require.NoError(t, await.Until(t.ctx, idleTimeout, "all partitions are served", func(ctx context.Context) error {
 		t.sleep(time.Second) // Each attempt costs the brokers CPU time.
 		ends, err := b.Admin().ListEndOffsets(ctx, b.topics...)
+		if err == nil && len(ends) < len(b.topics) {
+			return fmt.Errorf("%d of %d topics", len(ends), len(b.topics))
+		}
 		return errors.Join(err, ends.Error())
 	}))
 }
@@ -200,11 +202,9 @@ func restartRow(t *trial, ours, stock *idleBed) Row {
 	}
 	restart := func(b *idleBed) (cpu, elapsed float64) {
 		start := time.Now()
-		var group errgroup.Group
 		for _, z := range b.Zones {
-			group.Go(func() error { return z.Broker.Start(t.ctx) })
+			require.NoError(t, z.Broker.Launch())
 		}
-		require.NoError(t, group.Wait())
 		b.awaitServing(t)
 		for _, z := range b.Zones {
 			cpu += cpuTimeOf(t, z.Broker.PID()).Seconds()
