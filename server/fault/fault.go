@@ -153,9 +153,17 @@ func findInBackup(s *walbridgev1.GetStatusResponse) []Fault {
 	}
 	if len(ineligible) > 0 {
 		faults = append(faults, Fault{
-			Summary: "a selected topic has no backup",
-			Detail:  "risk of data loss: nothing is uploaded, and no ack waits, for " + human.ListUpTo(2, ineligible),
-			Remedy:  "remove it from the backup's lists of topics; a pattern such as (?!_schemas$).* matches all topics but one",
+			Summary: "a selected topic lacks the backup that its list asks for",
+			Detail:  "risk of data loss: " + human.ListUpTo(2, ineligible),
+			Remedy:  "move it from walbridge.backup.sync.topics to walbridge.backup.topics; if it is on that list, upgrade the agent",
+		})
+	}
+
+	if overdue := s.GetBackupCheck().GetOverdueCopies(); len(overdue) > 0 {
+		faults = append(faults, Fault{
+			Summary: "a compacted partition has had no complete, current copy for an hour",
+			Detail:  "risk of data loss: the backup has an old table, or none, for " + human.List(overdue),
+			Remedy:  "check the bandwidth to the buckets, and search the broker's log for \"Abandoning the copy\"; each election starts a copy again",
 		})
 	}
 

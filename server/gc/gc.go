@@ -122,6 +122,9 @@ func newCollector(opts Options, p policy) *Collector {
 	return c
 }
 
+// Copies returns what the broker's stored pins state about its compacted partitions.
+func (c *Collector) Copies() pins.Copies { return c.pins.Copies() }
+
 // Run stores the broker's pins and deletes the relay's objects, and starts a pass immediately and every Interval, until ctx is canceled.
 func (c *Collector) Run(ctx context.Context) {
 	var loops sync.WaitGroup

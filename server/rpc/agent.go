@@ -64,9 +64,10 @@ func (s *Service) report(r *walbridgev1.ReportAgentRequest) *walbridgev1.ReportA
 		r.Report.RetentionPins = nil
 	}
 	acceptsChangedPins := s.agent.record(r, isPartial)
-	response := &walbridgev1.ReportAgentResponse{ForkedFrom: forkedFrom, AcceptsChangedPins: acceptsChangedPins}
+	response := &walbridgev1.ReportAgentResponse{ForkedFrom: forkedFrom, AcceptsChangedPins: acceptsChangedPins, AcceptsCopies: true}
 	if store := s.store.Load(); store != nil {
 		response.Reupload = store.Auditor.Request()
+		response.PinnedCopies = store.GC.Copies().Pinned
 	}
 	return response
 }

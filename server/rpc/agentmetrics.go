@@ -20,7 +20,7 @@ var (
 	lagDesc             = agentDesc("lag_records", "Records of the selected partitions that are not uploaded yet.")
 	lagSecondsDesc      = agentDesc("lag_seconds", "How long the oldest new record has waited for its upload. A log's initial upload does not count.")
 	unrestorableDesc    = agentDesc("unrestorable_partitions", "Selected partitions whose logs are not fully uploaded yet.")
-	ineligibleDesc      = agentDesc("ineligible_topics", "Selected topics that cannot be backed up, because they are compacted.")
+	ineligibleDesc      = agentDesc("ineligible_topics", "Compacted topics that the synchronous list selects, or that the storage manager cannot back up.")
 	syncPartitionsDesc  = agentDesc("sync_partitions", "Leader partitions whose acks wait for the synchronous backup.")
 	syncStalledDesc     = agentDesc("sync_stalled", "1 if the upload of a synchronous partition is stalled, so that its acks time out.")
 	syncUnavailableDesc = agentDesc("sync_unavailable", "1 if the synchronous backup has failed, or selects a topic that it cannot back up.")

@@ -102,6 +102,7 @@ func addStoreStatus(r *walbridgev1.GetStatusResponse, store *Store) {
 		Writers: uint32(stats.Writers), Busy: uint32(stats.Busy), Queued: uint32(stats.Queued),
 	}
 	r.BackupCheck = store.Auditor.Status()
+	r.BackupCheck.OverdueCopies = store.GC.Copies().Overdue
 	r.Gc = gcStatus(store.GC.Status())
 }
 

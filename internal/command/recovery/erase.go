@@ -106,7 +106,11 @@ func (j Job) runEraser(ctx context.Context, o EraseOptions, admin *kadm.Client, 
 		return err
 	}
 	defer j.Progress(func() string { return progressOf(eraser) })()
-	return eraser.Run(ctx)
+	if err := eraser.Run(ctx); err != nil {
+		return err
+	}
+	report.Compacted = eraser.IsCompacted()
+	return nil
 }
 
 func clusterID(ctx context.Context, admin *kadm.Client) (string, error) {

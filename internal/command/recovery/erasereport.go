@@ -24,6 +24,8 @@ type Erasure struct {
 	// before these offsets, which are indexed by partition number, and all records of earlier topics with the name.
 	TopicID         string  `json:"topic_id,omitempty"`
 	LogStartOffsets []int64 `json:"log_start_offsets,omitempty"`
+	// Compacted reports whether that topic is backed up as copies, of which the erasure removes the replaced ones.
+	Compacted bool `json:"compacted,omitempty"`
 	// Searched reports whether the search of the cluster's own backup has succeeded.
 	Searched bool           `json:"searched"`
 	Rounds   []ErasureRound `json:"rounds,omitempty"`
@@ -121,6 +123,10 @@ func (e *Erasure) WriteText(w io.Writer) error {
 	text := fmt.Sprintf("%s %s.\nSearched the cluster %s in %s.\n", verdict, e.scope(), e.ClusterID, e.Buckets)
 	if e.TopicID == "" && !slices.ContainsFunc(e.Rounds, func(r ErasureRound) bool { return r.WithRecords > 0 }) {
 		text += "WARNING: there was nothing to erase under this name. If you expected records, check the name with walbridge backup list.\n"
+	}
+	if e.Compacted {
+		text += "That includes the replaced copies of this compacted topic. A deleted or overwritten value stays in the backup until Kafka's " +
+			"cleaner has removed it and a later copy is complete. Each leader election starts a copy.\n"
 	}
 
 	if unchecked := e.unchecked(); len(unchecked) > 0 {

@@ -56,6 +56,8 @@ type ListedTopic struct {
 	EvidenceTime time.Time `json:"evidence_time,omitzero"`
 	// Incomplete has the partitions that are or may be missing records.
 	Incomplete []catalog.Verdict `json:"incomplete,omitempty"`
+	// Copying has the compacted partitions that lack records only because their copy is in progress, for less than an hour so far.
+	Copying []int32 `json:"copying,omitempty"`
 	// Truncated has the partitions from which Kafka has or may have truncated acknowledged records.
 	Truncated []catalog.Verdict `json:"truncated,omitempty"`
 }
@@ -151,6 +153,9 @@ func (t storedTopic) describe() ListedTopic {
 		if !current.IsComplete() {
 			listed.Incomplete = append(listed.Incomplete, current)
 		}
+		if slices.ContainsFunc(verdict.Missing, func(gap catalog.Gap) bool { return gap.AwaitsCopy }) {
+			listed.Copying = append(listed.Copying, l.ID)
+		}
 		if isShorter || verdict.HasSupersededCommits() {
 			listed.Truncated = append(listed.Truncated, verdict)
 		}
@@ -160,14 +165,16 @@ func (t storedTopic) describe() ListedTopic {
 		listed.EvidenceTime = earlier(listed.EvidenceTime, verdict.EvidenceTime)
 		listed.Bytes += l.Bytes(storedlog.Range{Last: storedlog.MaxOffset})
 	}
-	listed.Complete = len(listed.Incomplete) == 0 && !listed.Ineligible
+	listed.Complete = len(listed.Incomplete)+len(listed.Copying) == 0 && !listed.Ineligible
 	return listed
 }
 
 // needsBackup reports whether the topic exists and is selected. Verify judges only such topics.
 func (t ListedTopic) needsBackup() bool { return !t.Deleted && !t.Expired && !t.Deselected }
 
-func (t ListedTopic) hasLoss() bool { return !t.Complete && t.needsBackup() }
+func (t ListedTopic) hasLoss() bool {
+	return (len(t.Incomplete) > 0 || t.Ineligible) && t.needsBackup()
+}
 
 // ErrAtRisk is the error of a backup that is incomplete or has stopped.
 var ErrAtRisk = errors.New("records are or may be missing from the backup")
@@ -217,6 +224,10 @@ func (l *Listing) WriteText(w io.Writer) error {
 		if !topic.Expired {
 			topic.writeWholeFrom(&notes)
 		}
+		if len(topic.Copying) > 0 && topic.needsBackup() {
+			fmt.Fprintf(&notes, "WARNING: %s: the copy of %s is not complete yet; until then, a replay returns an earlier table, or none\n",
+				topic.Topic, human.Count(len(topic.Copying), "compacted partition"))
+		}
 		if topic.Stopped {
 			fmt.Fprintf(&notes, "STOPPED: %s: its backup has been stopped since %s\n", topic.Topic, formatTime(topic.EvidenceTime))
 		}
@@ -238,7 +249,7 @@ func (l *Listing) WriteText(w io.Writer) error {
 // writeIncomplete writes why a topic that exists is incomplete. A gap within the log of a running leader is no loss yet.
 func (t ListedTopic) writeIncomplete(w io.Writer) {
 	if t.Ineligible {
-		fmt.Fprintf(w, "NO BACKUP: %s: %s; remove it from the brokers' lists of topics\n", t.Topic, catalog.IneligibleReason)
+		fmt.Fprintf(w, "NO BACKUP: %s: %s; upgrade both\n", t.Topic, catalog.IneligibleReason)
 		return
 	}
 	var inKafkaAt time.Time
@@ -281,6 +292,8 @@ func (l *Listing) table() *console.Table {
 			state = "deselected"
 		case topic.Ineligible:
 			state = "NO BACKUP"
+		case !topic.Complete && len(topic.Incomplete) == 0 && topic.needsBackup() && !topic.Stopped:
+			state = "copying"
 		case !topic.Complete:
 			state = "INCOMPLETE"
 		}

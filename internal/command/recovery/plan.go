@@ -73,7 +73,7 @@ func (e evidence) planLogs(broker *restore.Broker, report *Report) (logs []resto
 		}
 		if !e.pins.IsStoredBy(pin, broker.ID) { // An earlier leader cannot know where the log ends.
 			log.Doubt = catalog.NoPin
-		} else if !pin.GetBackedUp() {
+		} else if !pin.GetBackedUp() && !catalog.IsCopied(pin) {
 			report.addWarning("%s is no longer backed up, so it may lack its last records", p)
 		}
 		logs = append(logs, restore.Log{Log: log})

@@ -243,7 +243,7 @@ func (r *replayRun) selectCommand() string {
 		if t.stored.Settings.GetSynchronous() {
 			key = "walbridge.backup.sync.topics"
 		}
-		if !t.stored.IsDeselected() && !t.stored.IsIneligible() {
+		if !t.stored.IsDeselected() {
 			lists[key] = strings.TrimPrefix(lists[key]+","+regexp.QuoteMeta(t.target.Name), ",")
 		}
 	}

@@ -23,6 +23,8 @@ type Selection struct {
 	LeaderEpochs map[string]int
 	// readsNoRecords is set if the command needs only verdicts and sizes.
 	readsNoRecords bool
+	// asOf is [catalog.Catalog.AsOf].
+	asOf time.Time
 }
 
 // foundTopics is the result of a search of the buckets.
@@ -90,7 +92,7 @@ func (f *foundTopics) addCluster(ctx context.Context, j Job, s Selection) error 
 		return err
 	}
 	c := catalog.New(j.Config.ClusterID, store, func(p catalog.Partition) bool { return s.Topic == "" || p.Topic == s.Topic })
-	c.LeaderEpochs = s.LeaderEpochs
+	c.LeaderEpochs, c.AsOf = s.LeaderEpochs, s.asOf
 	c.OmitsLocations = s.readsNoRecords
 	if s.Topic != "" {
 		c.HasTopic = func(name string) bool { return name == s.Topic }

@@ -88,6 +88,9 @@ func writeWarnings(w io.Writer, warnings []string) {
 // writeLosses writes the reasons why a log is incomplete.
 func writeLosses(w io.Writer, v catalog.Verdict) {
 	writeGaps(w, "DATA LOSS", v)
+	if v.IsCompacted && len(v.Missing) > 0 && v.Next > v.First {
+		fmt.Fprintf(w, "WARNING: %s is compacted, so old values and deleted keys may return in place of the missing records\n", nameOf(v))
+	}
 	if v.Doubt != "" {
 		fmt.Fprintf(w, "POSSIBLE DATA LOSS: %s: %s\n", nameOf(v), v.Doubt)
 	}

@@ -492,7 +492,9 @@ type BackupCheckStatus struct {
 	// The other offsets that it has not found. They have left the broker's disk, or another upload has not brought them back.
 	Lost *MissingOffsets `protobuf:"bytes,4,opt,name=lost,proto3" json:"lost,omitempty"`
 	// The offsets that the agent cannot back up.
-	Skipped       *MissingOffsets `protobuf:"bytes,5,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	Skipped *MissingOffsets `protobuf:"bytes,5,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	// The compacted partitions, as topic-partition, that have lacked a complete, current copy for an hour. At most 1,000.
+	OverdueCopies []string `protobuf:"bytes,6,rep,name=overdue_copies,json=overdueCopies,proto3" json:"overdue_copies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -558,6 +560,13 @@ func (x *BackupCheckStatus) GetLost() *MissingOffsets {
 func (x *BackupCheckStatus) GetSkipped() *MissingOffsets {
 	if x != nil {
 		return x.Skipped
+	}
+	return nil
+}
+
+func (x *BackupCheckStatus) GetOverdueCopies() []string {
+	if x != nil {
+		return x.OverdueCopies
 	}
 	return nil
 }
@@ -2534,13 +2543,14 @@ const file_walbridge_v1_admin_proto_rawDesc = "" +
 	"\x1amean_awaited_write_latency\x18! \x01(\v2\x19.google.protobuf.DurationR\x17meanAwaitedWriteLatency\x12%\n" +
 	"\x0ehistory_forked\x18\" \x01(\bR\rhistoryForked\x12B\n" +
 	"\fbackup_check\x18$ \x01(\v2\x1f.walbridge.v1.BackupCheckStatusR\vbackupCheckB\x1a\n" +
-	"\x18_write_dollars_per_month\"\x89\x02\n" +
+	"\x18_write_dollars_per_month\"\xb0\x02\n" +
 	"\x11BackupCheckStatus\x124\n" +
 	"\achecked\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\achecked\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12>\n" +
 	"\vreuploading\x18\x03 \x01(\v2\x1c.walbridge.v1.MissingOffsetsR\vreuploading\x120\n" +
 	"\x04lost\x18\x04 \x01(\v2\x1c.walbridge.v1.MissingOffsetsR\x04lost\x126\n" +
-	"\askipped\x18\x05 \x01(\v2\x1c.walbridge.v1.MissingOffsetsR\askipped\"e\n" +
+	"\askipped\x18\x05 \x01(\v2\x1c.walbridge.v1.MissingOffsetsR\askipped\x12%\n" +
+	"\x0eoverdue_copies\x18\x06 \x03(\tR\roverdueCopies\"e\n" +
 	"\x0eMissingOffsets\x12\x18\n" +
 	"\aoffsets\x18\x01 \x01(\x04R\aoffsets\x12\x16\n" +
 	"\x06ranges\x18\x02 \x01(\x04R\x06ranges\x12!\n" +

@@ -817,8 +817,12 @@ type ReportAgentResponse struct {
 	// Whether the next report may have changed_pins instead of retention_pins. It is set if the daemon has taken the pins of this report,
 	// and has got all pins within the last ten seconds.
 	AcceptsChangedPins bool `protobuf:"varint,3,opt,name=accepts_changed_pins,json=acceptsChangedPins,proto3" json:"accepts_changed_pins,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// Always set by a daemon that can release the copies of compacted partitions. The agent begins no copy without it.
+	AcceptsCopies bool `protobuf:"varint,4,opt,name=accepts_copies,json=acceptsCopies,proto3" json:"accepts_copies,omitempty"`
+	// The ids of the copies whose pins are in a quorum of buckets, except those that had begun when the pins were stored.
+	PinnedCopies  [][]byte `protobuf:"bytes,5,rep,name=pinned_copies,json=pinnedCopies,proto3" json:"pinned_copies,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReportAgentResponse) Reset() {
@@ -870,6 +874,20 @@ func (x *ReportAgentResponse) GetAcceptsChangedPins() bool {
 		return x.AcceptsChangedPins
 	}
 	return false
+}
+
+func (x *ReportAgentResponse) GetAcceptsCopies() bool {
+	if x != nil {
+		return x.AcceptsCopies
+	}
+	return false
+}
+
+func (x *ReportAgentResponse) GetPinnedCopies() [][]byte {
+	if x != nil {
+		return x.PinnedCopies
+	}
+	return nil
 }
 
 // ReuploadRequest has the offsets that the agent has uploaded, but that the daemon's check has not found in the buckets. It replaces
@@ -1159,7 +1177,7 @@ type AgentReport struct {
 	Partitions uint32 `protobuf:"varint,1,opt,name=partitions,proto3" json:"partitions,omitempty"`
 	// The number of records in those partitions that are not stored yet.
 	LagRecords uint64 `protobuf:"varint,2,opt,name=lag_records,json=lagRecords,proto3" json:"lag_records,omitempty"`
-	// Selected topics that cannot be uploaded. At most 1,000; those of the synchronous backup come first.
+	// Selected topics that cannot be uploaded, or not synchronously. At most 1,000; those of the synchronous backup come first.
 	IneligibleTopics []*IneligibleTopic `protobuf:"bytes,3,rep,name=ineligible_topics,json=ineligibleTopics,proto3" json:"ineligible_topics,omitempty"`
 	// Unset while the broker's metadata may be stale; the previous pins then apply. GetStatus omits them.
 	RetentionPins *RetentionPins `protobuf:"bytes,4,opt,name=retention_pins,json=retentionPins,proto3" json:"retention_pins,omitempty"`
@@ -1383,7 +1401,7 @@ func (x *SyncPartition) GetLacksFlush() bool {
 // RetentionPins tells GC which records are still needed.
 type RetentionPins struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The partitions that the broker leads.
+	// The partitions that the broker leads, and their running copies.
 	// For a minute after the deletion of a topic, it also has that topic's last pins.
 	Partitions []*v1.Pin `protobuf:"bytes,1,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	// The topics that the agent has seen in the cluster's metadata, and that have left it within the last day.
@@ -1551,7 +1569,7 @@ func (x *RejectedSection) GetReason() string {
 	return ""
 }
 
-// IneligibleTopic is a selected topic that cannot be uploaded.
+// IneligibleTopic is a selected topic that does not get the backup that its list asks for.
 type IneligibleTopic struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Topic  string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
@@ -1683,12 +1701,14 @@ const file_walbridge_v1_agent_proto_rawDesc = "" +
 	"\x12ReportAgentRequest\x121\n" +
 	"\x06report\x18\x01 \x01(\v2\x19.walbridge.v1.AgentReportR\x06report\x12.\n" +
 	"\x05state\x18\x02 \x01(\v2\x18.walbridge.v1.AgentStateR\x05state\x125\n" +
-	"\aprocess\x18\x03 \x01(\v2\x1b.walbridge.v1.BrokerProcessR\aprocess\"\xa3\x01\n" +
+	"\aprocess\x18\x03 \x01(\v2\x1b.walbridge.v1.BrokerProcessR\aprocess\"\xef\x01\n" +
 	"\x13ReportAgentResponse\x12\x1f\n" +
 	"\vforked_from\x18\x01 \x03(\tR\n" +
 	"forkedFrom\x129\n" +
 	"\breupload\x18\x02 \x01(\v2\x1d.walbridge.v1.ReuploadRequestR\breupload\x120\n" +
-	"\x14accepts_changed_pins\x18\x03 \x01(\bR\x12acceptsChangedPins\"U\n" +
+	"\x14accepts_changed_pins\x18\x03 \x01(\bR\x12acceptsChangedPins\x12%\n" +
+	"\x0eaccepts_copies\x18\x04 \x01(\bR\racceptsCopies\x12#\n" +
+	"\rpinned_copies\x18\x05 \x03(\fR\fpinnedCopies\"U\n" +
 	"\x0fReuploadRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x122\n" +
 	"\x06ranges\x18\x02 \x03(\v2\x1a.walbridge.v1.MissingRangeR\x06ranges\"\x8b\x01\n" +

@@ -5,6 +5,7 @@
 //
 //  1. It reads the windows a second time, against a later report. Only the offsets that both reads miss are a gap.
 //  2. The responses to the agent's reports carry a request for the gaps within the local logs, until the agent has accepted it.
+//     The agent replaces the damaged copy of a compacted partition as a whole.
 //  3. When the agent has finished, the Auditor checks again. Only that check closes a gap.
 //
 // A gap that is left after a finished request counts as lost. Only the next daily check requests it again, so that no fault can keep
@@ -48,7 +49,7 @@ type Report struct {
 	Progress *walbridgev1.AgentReport
 }
 
-// uploads returns the pins of the partitions that the broker uploads.
+// uploads returns the pins of the partitions that the broker uploads. A compacted partition counts as its complete copies.
 func (r Report) uploads() map[catalog.Partition]*framev1.Pin {
 	isDeleted := map[string]bool{}
 	for _, id := range r.Pins.GetDeletedTopicIds() {
@@ -57,7 +58,8 @@ func (r Report) uploads() map[catalog.Partition]*framev1.Pin {
 	uploads := map[catalog.Partition]*framev1.Pin{}
 	for _, pin := range r.Pins.GetPartitions() {
 		id := pin.GetTopicId()
-		if pin.GetUploaded() != nil && len(id) == len(catalog.TopicID{}) && !isDeleted[string(id)] {
+		isJudged := pin.GetUploaded() != nil && (pin.GetCopy() == nil || catalog.IsCompleteCopy(pin))
+		if isJudged && len(id) == len(catalog.TopicID{}) && !isDeleted[string(id)] {
 			uploads[catalog.Partition{Topic: pin.GetTopic(), ID: pin.GetPartition(), TopicID: catalog.TopicID(id)}] = pin
 		}
 	}
@@ -189,7 +191,7 @@ func (a *Auditor) check(ctx context.Context, report Report) {
 	tried, wanted := previous.tried, missing.onDisk(uploads)
 	if a.reupload != nil {
 		if a.reupload.state == finished {
-			tried = tried.union(a.reupload.offsets)
+			tried = tried.union(a.reupload.offsets).union(missing.inCopies()) // The agent's answer is a copy with a new ID.
 		}
 		wanted = wanted.minus(tried)
 	}

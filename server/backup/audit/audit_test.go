@@ -414,3 +414,30 @@ func TestRequestFitsIntoAMessage(t *testing.T) {
 		require.Equal(h.t, []int64{10, 19, 30, 59}, bounds)
 	})
 }
+
+func TestJudgesOnlyCompleteCopies(t *testing.T) {
+	run(t, func(h *host) {
+		report := func(copies ...*framev1.Pin) {
+			h.changePins(func(pins *walbridgev1.RetentionPins) { pins.Partitions = append(copies, catalogtest.CopiedPin(0, 10)) })
+		}
+		intact, pending := catalogtest.CopyPin(1, 0, 10), catalogtest.CopyPin(2, 0, 10)
+		pending.Copy.CompletedAtMs = 0
+		extent, _ := h.PutFrame(nil, h.SectionOfCopy(intact, catalogtest.Batch(0, 0), 0, 9))
+		report(intact, pending)
+		settle()
+		h.requireStatus(missing{})
+
+		h.delete(extent.Object.Name(catalogtest.Cluster))
+		h.auditor.CheckSoon()
+		settle()
+		request := h.auditor.Request()
+		require.Len(h.t, request.GetRanges(), 1)
+		require.Equal(h.t, intact.GetTopicId(), request.GetRanges()[0].GetTopicId())
+
+		// The buckets lose the replacement too. Another request would keep the agent uploading.
+		report(catalogtest.CopyPin(3, 0, 10))
+		h.reportProgress(request.GetId(), false)
+		h.requireStatus(missing{lost: 10})
+		h.requireRequest()
+	})
+}

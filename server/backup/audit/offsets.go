@@ -68,6 +68,17 @@ func (o offsets) onDisk(uploads map[catalog.Partition]*framev1.Pin) offsets {
 	return o.from(uploads, func(pin *framev1.Pin) int64 { return pin.GetUploaded().GetLocalLogStartOffset() })
 }
 
+// inCopies returns the offsets in the copies of compacted partitions.
+func (o offsets) inCopies() offsets {
+	result := offsets{}
+	for partition, ranges := range o {
+		if partition.TopicID.IsCopy() {
+			result[partition] = ranges
+		}
+	}
+	return result
+}
+
 func (o offsets) partitions() []catalog.Partition {
 	return slices.SortedFunc(maps.Keys(o), catalog.Partition.Compare)
 }

@@ -3,6 +3,8 @@ package catalog
 import (
 	"context"
 
+	"google.golang.org/protobuf/proto"
+
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
 
@@ -21,7 +23,9 @@ func ReadBroker(ctx context.Context, store Store, cluster string, broker int32, 
 	c.Pins = &Pins{latest: map[partitionKey]*framev1.Pin{}}
 	for _, pin := range reported {
 		key := keyOfPin(pin)
-		c.Pins.latest[key] = inherit(pin, stored.latest[key])
+		pin = proto.CloneOf(inherit(pin, stored.latest[key]))
+		pin.Copy = nil // Each copy gets a verdict of its own.
+		c.Pins.latest[key] = pin
 	}
 	return c, c.readWindows(ctx)
 }

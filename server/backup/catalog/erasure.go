@@ -96,10 +96,10 @@ func readLastIntactMarker(ctx context.Context, store Store, objects []backends.O
 	return &framev1.ErasureMarker{}, nil
 }
 
-// Named returns the latest pin of each partition of the topics that have or had a name, in no order.
+// Named returns the latest pin of each partition of the topics that have or had a name, in no order. It omits their copies.
 func (p *Pins) Named(topic string) (pins []*framev1.Pin) {
 	for _, pin := range p.latest {
-		if pin.GetTopic() == topic {
+		if pin.GetTopic() == topic && pin.GetCopy() == nil {
 			pins = append(pins, pin)
 		}
 	}

@@ -59,7 +59,7 @@ func planStep(cursors []*cursor) map[string]windowRequests {
 			c.spans = c.spans[1:]
 			offsets, _ := next.Intersect(c.Range)
 			request := scanRequest{cursor: c, offsets: offsets, window: next.window, absentFrom: next.absentFrom}
-			windows[dir][c.Log.Partition] = append(windows[dir][c.Log.Partition], request)
+			windows[dir][c.Log.StoredAs()] = append(windows[dir][c.Log.StoredAs()], request)
 			sections += next.sections
 		}
 		if len(c.spans) > 0 {
@@ -106,7 +106,7 @@ func requestsForParents(windows map[string]windowRequests) map[string]windowRequ
 
 // include extends the request of the same cursor so that it covers r, or adds r if the cursor has no request yet.
 func (w windowRequests) include(r scanRequest) {
-	partition := r.cursor.Log.Partition
+	partition := r.cursor.Log.StoredAs()
 	i := slices.IndexFunc(w[partition], func(other scanRequest) bool { return other.cursor == r.cursor })
 	if i < 0 {
 		w[partition] = append(w[partition], r)

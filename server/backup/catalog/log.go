@@ -36,6 +36,14 @@ type Log struct {
 	isDeselected bool
 	// isIneligible reports whether the leader selects the topic, but cannot upload it.
 	isIneligible bool
+	// copyID is the topic ID in the entries of the sections. See [Log.IsCopy].
+	copyID TopicID
+	// isCopied reports whether the leader backs up the partition as copies.
+	isCopied bool
+	// awaitedFrom is the first offset that may be missing only because a copy is in progress, and not overdue.
+	awaitedFrom int64
+	// inFormerCopies has the committed records of earlier copies that Kafka has lost.
+	inFormerCopies []Superseded
 	// skipped has the offsets that the leader cannot back up, in ascending order.
 	skipped []Gap
 	// divergence is the offset from which a later version of the log may have other records. See [Catalog.LeaderEpochs].
@@ -64,7 +72,13 @@ const maxObjectLifetime = 15 * time.Minute
 
 // Logs returns the log of each partition with stored records. The result is sorted by partition.
 func (c *Catalog) Logs() (logs []Log) {
-	for _, partition := range slices.SortedFunc(maps.Keys(c.partitions), Partition.Compare) {
+	partitions := map[Partition]bool{}
+	for stored := range c.partitions {
+		if source := c.Pins.SourceOf(stored); !source.TopicID.IsCopy() {
+			partitions[source] = true
+		}
+	}
+	for _, partition := range slices.SortedFunc(maps.Keys(partitions), Partition.Compare) {
 		logs = append(logs, c.Log(partition))
 	}
 	return logs
@@ -72,10 +86,12 @@ func (c *Catalog) Logs() (logs []Log) {
 
 // Log decides which offsets a partition had, and which of them the buckets have. The partition need not have stored records.
 // Every command that gets records back, or states that it could, relies on this method (ADR 15).
-func (c *Catalog) Log(p Partition) Log {
-	pin := c.Pins.Of(p.TopicID, p.ID)
-	l := Log{Partition: p, firstExpected: c.erased.before[partitionKey{p.TopicID, p.ID}]}
-	if index := c.partitions[p]; index != nil {
+func (c *Catalog) Log(p Partition) Log { return c.choose(p, c.isReadable) }
+
+// logOf returns the log that the sections with a topic ID give for a partition, with the evidence of a pin, which may be nil.
+func (c *Catalog) logOf(p Partition, storedID TopicID, pin *framev1.Pin) Log {
+	l := Log{Partition: p, copyID: storedID, firstExpected: c.erased.before[partitionKey{p.TopicID, p.ID}]}
+	if index := c.partitions[l.StoredAs()]; index != nil {
 		l.Sections = index.sections()
 		l.Log = storedlog.Build(l.Sections)
 		l.spans = index.sortedSpans()
@@ -109,6 +125,9 @@ func (l *Log) applyPin(pin *framev1.Pin) {
 		validBelow = l.EndOfEpoch(pin.GetLeaderEpoch())
 	} else {
 		l.Start = max(l.Start, pin.GetLogStartOffset())
+		if l.IsCopy() {
+			pin = fromSharedEpoch(pin, l.Epochs)
+		}
 		if epochs := leaderEpochs(pin, l.Epochs); !slices.Equal(epochs, l.Epochs) {
 			l.Epochs = epochs
 			l.Log = l.With(l.Sections)
@@ -121,7 +140,7 @@ func (l *Log) applyPin(pin *framev1.Pin) {
 	l.skipped = skippedWithin(pin, storedlog.Range{Last: validBelow - 1})
 	l.EvidenceTime = PinTime(pin)
 	l.isDeselected = !IsSelected(pin)
-	l.isIneligible = IsSelected(pin) && !pin.GetBackedUp()
+	l.isIneligible = IsSelected(pin) && !pin.GetBackedUp() && !IsCopied(pin)
 }
 
 // truncationDoubt returns the reason why a pin may describe another version of the log than the stored one, or "". If the

@@ -37,6 +37,8 @@ type Pins struct {
 	durable map[partitionKey]*framev1.Pin
 	// later has the pins that rewind has replaced.
 	later map[partitionKey]*framev1.Pin
+	// copies has the keys in latest of each partition's copies.
+	copies map[partitionKey][]partitionKey
 	// deleted is the set of topics that any broker lists as deleted.
 	deleted map[TopicID]bool
 	// sets has the content of each broker's latest intact pins object.
@@ -56,11 +58,19 @@ func keyOfPin(p *framev1.Pin) partitionKey {
 	return partitionKey{TopicID(p.GetTopicId()), p.GetPartition()}
 }
 
+// PartitionOfPin returns the partition of a valid pin.
+func PartitionOfPin(p *framev1.Pin) Partition {
+	return Partition{Topic: p.GetTopic(), ID: p.GetPartition(), TopicID: TopicID(p.GetTopicId())}
+}
+
 // CheckPins returns an error if a set is not valid.
 func CheckPins(set *framev1.PinSet) error {
 	for _, pin := range set.GetPartitions() {
 		if len(pin.GetTopicId()) != len(TopicID{}) {
 			return fmt.Errorf("a pin's topic id has %d bytes, want 16", len(pin.GetTopicId()))
+		}
+		if pin.GetCopy() != nil && len(pin.GetCopy().GetSourceTopicId()) != len(TopicID{}) {
+			return fmt.Errorf("a copy's source topic id has %d bytes, want 16", len(pin.GetCopy().GetSourceTopicId()))
 		}
 		if err := checkCommittedOffsets(pin.GetCommittedOffsets()); err != nil {
 			return err
@@ -141,6 +151,7 @@ func (l pinsListing) read(ctx context.Context, store Store) (*Pins, error) {
 		listing:    l,
 		latest:     map[partitionKey]*framev1.Pin{},
 		durable:    map[partitionKey]*framev1.Pin{},
+		copies:     map[partitionKey][]partitionKey{},
 		isOutdated: map[int32]bool{},
 		deleted:    map[TopicID]bool{},
 		sets:       map[int32]*framev1.PinSet{},
@@ -225,6 +236,9 @@ func (p *Pins) add(broker int32, set *framev1.PinSet) {
 	p.sets[broker] = set
 	for _, pin := range set.GetPartitions() {
 		p.authors[pin] = broker
+		if key := keyOfPin(pin); pin.GetCopy() != nil && p.latest[key] == nil {
+			p.copies[sourceKeyOf(pin)] = append(p.copies[sourceKeyOf(pin)], key)
+		}
 		keepLatest(p.latest, pin)
 	}
 	for _, deleted := range set.GetDeletedTopics() {
@@ -247,10 +261,10 @@ func (p *Pins) IsEmpty() bool { return len(p.listing.objects) == 0 }
 // IsOutdated reports whether a broker's latest pins are corrupt, so that only earlier ones are known.
 func (p *Pins) IsOutdated(broker int32) bool { return p.isOutdated[broker] }
 
-// StoredBy returns the pins in a broker's object, except those of deleted topics.
+// StoredBy returns the pins in a broker's object, except those of deleted topics and of copies.
 func (p *Pins) StoredBy(broker int32) (pins []*framev1.Pin) {
 	for _, pin := range p.sets[broker].GetPartitions() {
-		if !p.IsDeleted(TopicID(pin.GetTopicId())) {
+		if pin.GetCopy() == nil && !p.IsDeleted(TopicID(pin.GetTopicId())) {
 			pins = append(pins, pin)
 		}
 	}
@@ -287,14 +301,18 @@ func (p *Pins) Of(topic TopicID, partition int32) *framev1.Pin {
 }
 
 // Retains reports whether the log may have the records of a section. That is so unless the section's topic was deleted, or
-// both the partition's latest pin and its latest durable pin prove that its offsets are no longer required.
+// both the partition's latest pin and its latest durable pin prove that its offsets are no longer required. The pin of a copy stays as it
+// was when the copy ended, so the pins of its source count too.
 func (p *Pins) Retains(e *framev1.Entry) bool {
-	topic := TopicID(e.GetTopicId())
-	if e.GetRelayed() || p.deleted[topic] {
+	retains := func(topic TopicID) bool {
+		key := partitionKey{topic, e.GetPartition()}
+		return !p.deleted[topic] && (pinRetains(p.latest[key], e) || pinRetains(p.durable[key], e))
+	}
+	if e.GetRelayed() {
 		return false
 	}
-	key := partitionKey{topic, e.GetPartition()}
-	return pinRetains(p.latest[key], e) || pinRetains(p.durable[key], e)
+	stored := PartitionOf(e)
+	return retains(stored.TopicID) && (!stored.TopicID.IsCopy() || retains(p.SourceOf(stored).TopicID))
 }
 
 // pinRetains reports whether a pin, which may be nil, retains a section of its partition.

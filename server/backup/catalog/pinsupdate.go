@@ -34,6 +34,8 @@ type PinsUpdate struct {
 	Name     string
 	Sequence int64
 	Content  []byte
+	// Pins is the message in Content.
+	Pins *framev1.PinSet
 }
 
 // Update merges a broker's valid report with the broker's stored pins. The sequence number of the result is at least
@@ -49,7 +51,7 @@ func (p *Pins) Update(broker int32, report *framev1.PinSet, minSequence int64, e
 	// The pins of a deleted topic show where its logs ended. They matter only while its backup can be replayed.
 	isBackedUp := map[TopicID]bool{}
 	for key, pin := range pins {
-		if pin.GetBackedUp() {
+		if pin.GetBackedUp() || IsCopied(pin) {
 			isBackedUp[key.topic] = true
 		}
 	}
@@ -73,7 +75,7 @@ func (p *Pins) Update(broker int32, report *framev1.PinSet, minSequence int64, e
 		MetadataOffset: report.GetMetadataOffset(),
 		ProcessId:      report.GetProcessId(),
 	}
-	return PinsUpdate{Name: p.listing.name(broker, sequence), Sequence: sequence, Content: MarshalChecksummed(merged)}
+	return PinsUpdate{Name: p.listing.name(broker, sequence), Sequence: sequence, Content: MarshalChecksummed(merged), Pins: merged}
 }
 
 // mergePins combines a broker's stored pins with its report. A pin that is not reported again is kept until a later leader's
@@ -82,7 +84,8 @@ func (p *Pins) mergePins(broker int32, report *framev1.PinSet) map[partitionKey]
 	pins := map[partitionKey]*framev1.Pin{}
 	candidates := slices.Clone(p.sets[broker].GetPartitions())
 	for _, pin := range report.GetPartitions() {
-		candidates = append(candidates, inherit(pin, p.latest[keyOfPin(pin)]))
+		stored := p.latest[keyOfPin(pin)]
+		candidates = append(candidates, inheritLack(inherit(pin, stored), stored))
 	}
 	for _, pin := range candidates {
 		key := keyOfPin(pin)
@@ -115,6 +118,9 @@ func (p *Pins) mergeDeletions(
 	needed := map[TopicID]bool{}
 	for _, deleted := range report.GetDeletedTopics() {
 		needed[TopicID(deleted.GetTopicId())] = true
+	}
+	for _, pin := range p.ReleasableCopies() {
+		needed[TopicID(pin.GetTopicId())] = true
 	}
 	for _, pin := range slices.Concat(slices.Collect(maps.Values(p.latest)), report.GetPartitions()) {
 		topic := TopicID(pin.GetTopicId())

@@ -33,7 +33,7 @@ func skippedWithin(pin *framev1.Pin, offsets storedlog.Range) (gaps []Gap) {
 func (l *Log) splitGap(rest storedlog.Range, unreadable []Gap) (gaps []Gap) {
 	addLoss := func(lost storedlog.Range) {
 		if lost.First <= lost.Last {
-			gaps = append(gaps, Gap{Range: lost, Reason: l.explainGap(lost, unreadable)})
+			gaps = append(gaps, Gap{Range: lost, Reason: l.explainGap(lost, unreadable), AwaitsCopy: l.isCopied && lost.First >= l.awaitedFrom})
 		}
 	}
 	for _, skipped := range l.skipped {

@@ -131,15 +131,17 @@ func (c *Catalog) topics(retention time.Duration) map[TopicID]Topic {
 	names := map[TopicID]string{}
 	partitionCounts := map[TopicID]int32{}
 	for key, pin := range c.Pins.latest {
-		partitionCounts[key.topic] = max(partitionCounts[key.topic], pin.GetPartitionCount(), key.id+1)
-		partition := Partition{Topic: pin.GetTopic(), ID: key.id, TopicID: key.topic}
-		if IsSelected(pin) && !c.isExpired(key.topic) && c.filter(partition) {
-			names[key.topic] = pin.GetTopic()
+		p := c.Pins.SourceOf(PartitionOfPin(pin))
+		partitionCounts[p.TopicID] = max(partitionCounts[p.TopicID], pin.GetPartitionCount(), p.ID+1)
+		if IsSelected(pin) && !c.isExpired(key.topic) && !c.isExpired(p.TopicID) && c.filter(p) {
+			names[p.TopicID] = p.Topic
 		}
 	}
 	for p := range c.partitions {
-		partitionCounts[p.TopicID] = max(partitionCounts[p.TopicID], p.ID+1)
-		names[p.TopicID] = p.Topic
+		if !p.TopicID.IsCopy() {
+			partitionCounts[p.TopicID] = max(partitionCounts[p.TopicID], p.ID+1)
+			names[p.TopicID] = p.Topic
+		}
 	}
 
 	topics := map[TopicID]Topic{}
@@ -168,7 +170,7 @@ func (c *Catalog) UnselectedTopics() map[TopicID]string {
 		}
 	}
 	for key, pin := range c.Pins.latest {
-		if IsSelected(pin) {
+		if IsSelected(pin) { // That includes the pins of copies.
 			delete(names, key.topic)
 		}
 	}

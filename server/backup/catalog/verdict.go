@@ -25,6 +25,8 @@ type Verdict struct {
 	Bytes int64 `json:"bytes"`
 	// Missing lists the selected offsets that are known to have existed, but are not returned.
 	Missing []Gap `json:"missing"`
+	// IsCompacted reports whether the records are from a copy, or a copy is due. A gap can then bring deleted keys back.
+	IsCompacted bool `json:"compacted,omitempty"`
 	// Doubt and EvidenceTime are those of the [Log].
 	Doubt        string    `json:"doubt,omitempty"`
 	EvidenceTime time.Time `json:"evidence_time,omitzero"`
@@ -40,6 +42,8 @@ type Gap struct {
 	Reason string `json:"reason"`
 	// IsSkipped reports whether the partition's leader cannot back up these offsets.
 	IsSkipped bool `json:"skipped,omitempty"`
+	// AwaitsCopy reports whether the leader is uploading a copy with these offsets, and that copy is not overdue.
+	AwaitsCopy bool `json:"awaits_copy,omitempty"`
 }
 
 // Superseded is a range of stored records that a later leader truncated from the log.
@@ -79,7 +83,8 @@ func (l *Log) Verdict(returned storedlog.Ranges, unreadable []Gap) Verdict {
 		Missing:      []Gap{},
 		Doubt:        l.Doubt,
 		EvidenceTime: l.EvidenceTime,
-		Superseded:   l.superseded(),
+		IsCompacted:  l.IsCopy() || l.isCopied,
+		Superseded:   append(l.superseded(), l.inFormerCopies...),
 		Unconfirmed:  l.Stored().Within(afterEnd),
 	}
 	if len(returned) > 0 {
@@ -98,13 +103,14 @@ func (l *Log) Verdict(returned storedlog.Ranges, unreadable []Gap) Verdict {
 	return v
 }
 
-// Current narrows a verdict to the records that the backup must have now. It omits those below [Log.WholeFrom].
+// Current narrows a verdict to the records that the backup must have now. It omits those below [Log.WholeFrom], and those that
+// await a copy.
 //
 // It also reports whether Kafka's log is shorter than the stored one. That is so after a truncation that the pin does not locate, until
 // the new leader has uploaded a section. The truncated records then do not count as missing either.
 func (l *Log) Current(v Verdict) (_ Verdict, isShorter bool) {
 	v.Missing = slices.DeleteFunc(slices.Clone(v.Missing), func(gap Gap) bool {
-		return gap.Last < l.WholeFrom || (l.isTruncated && gap.First >= l.Committed)
+		return gap.Last < l.WholeFrom || gap.AwaitsCopy || (l.isTruncated && gap.First >= l.Committed)
 	})
 	if l.isTruncated {
 		v.Doubt = ""
@@ -119,7 +125,7 @@ func (l *Log) isWhole() bool {
 }
 
 // IneligibleReason is why a selected topic is not backed up.
-const IneligibleReason = "the topic is compacted, so it cannot be backed up"
+const IneligibleReason = "the topic is compacted, and its leader's agent or daemon is too old to back it up"
 
 // explainGap returns the reason why offsets are missing.
 func (l *Log) explainGap(gap storedlog.Range, unreadable []Gap) string {
@@ -131,6 +137,8 @@ func (l *Log) explainGap(gap storedlog.Range, unreadable []Gap) string {
 		return "they were in tiered storage when the backup began"
 	case l.isIneligible && gap.Last == l.Committed-1:
 		return IneligibleReason
+	case l.isCopied && gap.Last == l.Committed-1:
+		return "no complete copy of this compacted partition has them"
 	case l.isDeselected && gap.Last == l.Committed-1:
 		return "the topic is no longer backed up"
 	}

@@ -6,6 +6,7 @@
 package erase
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -124,6 +125,9 @@ func (e *Eraser) Run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := e.witnesses.replaced.findSuccessors(ctx, e.store, e.opts, e.witnesses.goal, e.witnesses.pins); err != nil {
+		return err
+	}
 	var previous *round
 	for {
 		r, err := e.runRound(ctx, previous)
@@ -134,10 +138,10 @@ func (e *Eraser) Run(ctx context.Context) (err error) {
 		e.opts.Observer.Searched(result)
 		switch {
 		case e.opts.DryRun:
-			return result.Err
+			return cmp.Or(result.Err, e.witnesses.replaced.checkNoneKept())
 		case previous == nil:
 		case result.HasFoundNothing() && previous.result().HasLeftNothing():
-			return e.storeMarkers(ctx)
+			return cmp.Or(e.storeMarkers(ctx), e.witnesses.replaced.checkNoneKept())
 		case result.Err != nil && previous.result().Err != nil:
 			return result.Err
 		case result.Number == maxRounds:
@@ -154,6 +158,11 @@ func (e *Eraser) Run(ctx context.Context) (err error) {
 			return err
 		}
 	}
+}
+
+// IsCompacted reports whether the topic that exists is backed up as copies. Call it after a successful Run.
+func (e *Eraser) IsCompacted() bool {
+	return catalog.IsCopied(e.witnesses.pins.Of(e.witnesses.goal.ID, 0))
 }
 
 // storeMarkers tells readers that the erased records are not lost.

@@ -35,7 +35,8 @@ type witnesses struct {
 	goal Topic
 	pins *catalog.Pins
 	// newer has, as its keys, the ID of each topic that has taken the name since the request.
-	newer sync.Map
+	newer    sync.Map
+	replaced replacedCopies
 }
 
 // consultWitnesses describes the topic, and then reads the pins until they agree with Kafka.
@@ -147,6 +148,11 @@ func (w *witnesses) checkNotBehind() error {
 			return fmt.Errorf("%w: they do not list the topic with the ID %s as deleted", ErrDisagreement, id)
 		}
 	}
+	for _, pin := range w.pins.ReleasableCopies() {
+		if pin.GetTopic() == w.name {
+			return fmt.Errorf("%w: they do not list a replaced copy of %s as deleted", ErrDisagreement, catalog.PartitionOfPin(pin))
+		}
+	}
 	for partition, logStart := range w.goal.LogStartOffsets {
 		pinned := w.pins.Of(w.goal.ID, int32(partition)).GetLogStartOffset()
 		if pinned < logStart && !w.pins.IsDeleted(w.goal.ID) {
@@ -173,13 +179,19 @@ func (w *witnesses) deletedTopics() (ids []catalog.TopicID) {
 	return ids
 }
 
-// wasDeleted reports whether Kafka had deleted an offset of a section's partition at the request.
+// wasDeleted reports whether Kafka had deleted an offset of a section's partition at the request, or a later copy has replaced it.
 func (w *witnesses) wasDeleted(e *framev1.Entry, offset int64) bool {
-	id := catalog.TopicID(e.GetTopicId())
 	if e.GetTopic() != w.name {
 		return false
 	}
-	return w.isFormerTopic(id) || (id == w.goal.ID && offset < w.goal.logStart(e.GetPartition()))
+	stored := catalog.PartitionOf(e)
+	source := w.pins.SourceOf(stored).TopicID
+	// A copy without a pin was released long ago, or has begun since the pins were read.
+	if !source.IsCopy() && (w.isFormerTopic(source) || (source == w.goal.ID && offset < w.goal.logStart(stored.ID))) {
+		return true
+	}
+	isOfGoal := source == w.goal.ID || source.IsCopy()
+	return isOfGoal && stored.TopicID.IsCopy() && w.pins.IsDeleted(stored.TopicID) && w.replaced.mayErase(stored)
 }
 
 // keeps reports whether a rewrite keeps the batch with which an entry ends.
@@ -198,7 +210,7 @@ func (w *witnesses) mustErase(ctx context.Context, e *framev1.Entry) (bool, erro
 	if isDisputed() {
 		return false, fmt.Errorf("%w: they retain offset %d of %s with the topic ID %s, which Kafka has deleted; check that the brokers' "+
 			"agents and daemons run, and that this cluster is no clone, and run this command again. If the topic was deleted while no agent "+
-			"ran, delete its windows by hand", ErrDisagreement, e.GetLastOffset(), catalog.PartitionOf(e), catalog.TopicID(e.GetTopicId()))
+			"ran, delete its windows by hand", ErrDisagreement, e.GetLastOffset(), catalog.PartitionOf(e), w.pins.SourceOf(catalog.PartitionOf(e)).TopicID)
 	}
 	return !w.keeps(e), nil
 }

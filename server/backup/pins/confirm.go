@@ -44,10 +44,11 @@ func findConflicts(broker int32, report *framev1.PinSet, stored *catalog.Pins) [
 	var conflicts []conflict
 	for _, pin := range report.GetPartitions() {
 		topic := catalog.TopicID(pin.GetTopicId())
-		if isReportedDeleted[topic] { // The agent still reports the topic's last pins.
+		// The agent still reports the last pins of a deleted topic. A former leader may still report a copy that is released.
+		if isReportedDeleted[topic] || pin.GetCopy() != nil {
 			continue
 		}
-		partition := catalog.Partition{Topic: pin.GetTopic(), TopicID: topic, ID: pin.GetPartition()}
+		partition := catalog.PartitionOfPin(pin)
 		latest := stored.Of(topic, pin.GetPartition())
 		hasLaterEpoch := latest.GetLeaderEpoch() > pin.GetLeaderEpoch()
 		hasOtherLeader := latest != nil && latest.GetLeaderEpoch() == pin.GetLeaderEpoch() && !stored.IsStoredBy(latest, broker)

@@ -59,7 +59,9 @@ type Keeper struct {
 	hasFoundPins atomic.Bool
 	// writeErr points to the result of the last write.
 	writeErr atomic.Pointer[error]
-	guard    rollbackGuard
+	// copies is nil until a write has succeeded.
+	copies atomic.Pointer[Copies]
+	guard  rollbackGuard
 }
 
 // New returns a Keeper. Call Run to start its writes.

@@ -94,3 +94,36 @@ func TestPinsOfManyBrokers(t *testing.T) {
 		require.EqualValues(t, 600, reading.Usable.Latest.Of(catalogtest.TopicID, 0).GetLeaderEpoch())
 	})
 }
+
+func TestACopyMayBeginOnlyOnceItsPinIsStored(t *testing.T) {
+	f := catalogtest.New(t)
+	own, begun, waiting := catalogtest.CopiedPin(1, 10), catalogtest.CopyPin(1, 1, 10), catalogtest.CopyPin(2, 1, 10)
+	own.LacksCopySinceMs, waiting.Uploaded = new(own.GetReportedAtMs()-catalog.CopyDeadline.Milliseconds()), nil
+	report := &framev1.PinSet{Partitions: []*framev1.Pin{own, begun, waiting}}
+	k := newKeeper(f.Quorum(), &Report{})
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	_, err := k.write(canceled, report, pinsWrite{}, catalog.DeletionExpiry{})
+	require.Error(t, err)
+	require.Zero(t, k.Copies())
+
+	_, err = k.write(t.Context(), report, pinsWrite{}, catalog.DeletionExpiry{})
+	require.NoError(t, err)
+	require.Equal(t, Copies{Pinned: [][]byte{waiting.GetTopicId()}, Overdue: []string{"orders-0"}}, k.Copies())
+
+	_, err = k.write(t.Context(), &framev1.PinSet{}, pinsWrite{}, catalog.DeletionExpiry{})
+	require.NoError(t, err)
+	require.Zero(t, k.Copies(), "the broker no longer leads the partition")
+}
+
+// An isolated former leader still reports its copy.
+func TestAReleasedCopyIsNoRollback(t *testing.T) {
+	f := catalogtest.New(t)
+	released := catalogtest.CopyPin(1, 1, 10)
+	stored := &framev1.PinSet{DeletedTopics: []*framev1.DeletedTopic{{TopicId: released.GetTopicId()}}}
+	for zone := range f.Buckets {
+		f.Put(zone, "c/pins/2-0", catalog.MarshalChecksummed(stored))
+	}
+	k := newKeeper(f.Quorum(), &Report{Pins: &framev1.PinSet{Partitions: []*framev1.Pin{released}}})
+	require.NoError(t, k.Read(t.Context()).Err)
+}

@@ -49,6 +49,7 @@ type pinState struct {
 	logStart, restoreStart int64
 	isSelected, isBackedUp bool
 	isUploaded, isDeleted  bool
+	lacksCopy, isComplete  bool
 	skippedRanges          int
 }
 
@@ -64,6 +65,8 @@ func stateOf(report *framev1.PinSet) map[pinState]bool {
 			isSelected:    pin.GetSelected(),
 			isUploaded:    pin.WholeFromOffset != nil,
 			isBackedUp:    pin.GetBackedUp(),
+			lacksCopy:     pin.GetLacksCopySinceMs() > 0,
+			isComplete:    catalog.IsCompleteCopy(pin),
 			skippedRanges: len(pin.GetSkipped()),
 		}] = true
 	}
@@ -149,5 +152,6 @@ func (k *Keeper) write(ctx context.Context, report *framev1.PinSet, last pinsWri
 	if err := backends.Write(backends.WithAtomicWrite(ctx), k.opts.Store, update.Name, update.Content); err != nil {
 		return pinsWrite{}, fmt.Errorf("store retention pins: %w", err)
 	}
+	k.copies.Store(copiesIn(report, update.Pins))
 	return pinsWrite{sequence: update.Sequence, started: started, state: stateOf(report)}, nil
 }

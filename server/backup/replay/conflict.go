@@ -41,6 +41,15 @@ func recompresses(config map[string]string) bool {
 	return config[compressionKey] != "" && config[compressionKey] != "producer"
 }
 
+func compacts(config map[string]string) bool {
+	return strings.Contains(config[cleanupPolicyKey], "compact")
+}
+
+// deletes reports whether retention.ms and retention.bytes apply to a topic.
+func deletes(config map[string]string) bool {
+	return !compacts(config) || strings.Contains(config[cleanupPolicyKey], "delete")
+}
+
 // maxGrowth is an upper bound for the bytes that a codec adds to a batch that does not compress.
 func maxGrowth(batchBytes int64) int64 { return batchBytes/64 + 128 }
 
@@ -66,9 +75,13 @@ func findConflicts(config map[string]string, records stats, now time.Time) (conf
 	}
 	anyTimestamp := strconv.FormatInt(math.MaxInt64, 10)
 
-	if strings.Contains(config[cleanupPolicyKey], "compact") {
+	if compacts(config) && records.needsHistory {
 		add(cleanupPolicyKey, "delete", "keep only the last record of each key")
+	} else if compacts(config) && records.withoutKey > 0 {
+		add(cleanupPolicyKey, "delete", "reject the records without a key")
 	}
+	// Under the value that resolves such a conflict, the retention applies too.
+	hasRetention := deletes(config) || len(conflicts) > 0
 	if config["message.timestamp.type"] == "LogAppendTime" {
 		add("message.timestamp.type", "CreateTime", "replace the timestamps")
 	}
@@ -78,7 +91,7 @@ func findConflicts(config map[string]string, records stats, now time.Time) (conf
 	if recompresses(config) && isBelow(maxMessageBytesKey, records.batchBytes()+maxGrowth(records.batchBytes())) {
 		add(compressionKey, "producer", "make the largest record too large")
 	}
-	if isBelow(retentionBytesKey, records.bytes) {
+	if hasRetention && isBelow(retentionBytesKey, records.bytes) {
 		add(retentionBytesKey, strconv.FormatInt(records.bytes+limitOf(config, retentionBytesKey), 10), "delete the oldest records at once")
 	}
 	if records.oldest.IsZero() {
@@ -87,7 +100,7 @@ func findConflicts(config map[string]string, records stats, now time.Time) (conf
 
 	ageMs := now.UnixMilli() - records.oldest.UnixMilli()
 	aheadMs := records.newest.UnixMilli() - now.UnixMilli()
-	if isBelow(retentionMsKey, ageMs) {
+	if hasRetention && isBelow(retentionMsKey, ageMs) {
 		add(retentionMsKey, strconv.FormatInt(extendedRetentionMs(limitOf(config, retentionMsKey), ageMs), 10), "delete the oldest records at once")
 	}
 	if isBelow("message.timestamp.before.max.ms", ageMs) {

@@ -12,10 +12,12 @@ import (
 // digest summarizes the first records of a partition.
 type digest struct {
 	records int64
+	// omitted is the number of leading records that are only counted.
+	omitted int64
 	hash    hash.Hash
 }
 
-func newDigest() *digest { return &digest{hash: sha256.New()} }
+func newDigest(omitted int64) *digest { return &digest{omitted: omitted, hash: sha256.New()} }
 
 func (d *digest) equals(other *digest) bool {
 	return slices.Equal(d.hash.Sum(nil), other.hash.Sum(nil))
@@ -24,6 +26,9 @@ func (d *digest) equals(other *digest) bool {
 // add hashes everything that a replay keeps of a record.
 func (d *digest) add(r *kgo.Record) {
 	d.records++
+	if d.records <= d.omitted {
+		return
+	}
 	d.writeNumber(r.Timestamp.UnixMilli())
 	d.writeBytes(r.Key)
 	d.writeBytes(r.Value)

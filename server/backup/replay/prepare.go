@@ -165,6 +165,9 @@ func (s *settings) unfinished() map[string]string {
 	if limitOf(s.current(), retentionBytesKey) != unlimited {
 		overrides[retentionBytesKey] = "-1"
 	}
+	if compacts(s.current()) {
+		overrides[cleanupPolicyKey] = "delete"
+	}
 	if recompresses(s.current()) {
 		overrides[compressionKey] = "producer"
 	}

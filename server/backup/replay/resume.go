@@ -24,7 +24,8 @@ const quietTime = time.Second
 
 // comparison compares the first records of an output with those of its sources.
 type comparison struct {
-	records           int64
+	// The digests have the records from first on, and below records.
+	first, records    int64
 	present, expected *digest
 }
 
@@ -79,7 +80,11 @@ func (r *resumption) plan(ctx context.Context, t *Target) error {
 		if hasTooMany {
 			end = 1
 		}
-		r.comparisons[o] = &comparison{records: end, present: newDigest(), expected: newDigest()}
+		var first int64
+		if !o.records().needsHistory && end == o.records().records {
+			first = end - 1 // The topic may have got its cleanup.policy, and the cleaner may have run since.
+		}
+		r.comparisons[o] = &comparison{first: first, records: end, present: newDigest(0), expected: newDigest(first)}
 	}
 	return nil
 }
@@ -174,11 +179,11 @@ func (r *resumption) digestTargets(ctx context.Context) error {
 	const fetchMaxBytes = 8 << 20 // For each broker.
 	unfinished := map[string]map[int32]*output{}
 	starts := map[string]map[int32]kgo.Offset{}
-	for o := range r.comparisons {
+	for o, compared := range r.comparisons {
 		if name := o.target.Name; unfinished[name] == nil {
 			unfinished[name], starts[name] = map[int32]*output{}, map[int32]kgo.Offset{}
 		}
-		unfinished[o.target.Name][o.id], starts[o.target.Name][o.id] = o, kgo.NewOffset().At(0)
+		unfinished[o.target.Name][o.id], starts[o.target.Name][o.id] = o, kgo.NewOffset().At(compared.first)
 	}
 	consumer, err := r.connect(
 		kgo.ConsumePartitions(starts), kgo.ConsumeResetOffset(kgo.NoResetOffset()), kgo.KeepControlRecords(), kgo.FetchMaxBytes(fetchMaxBytes),

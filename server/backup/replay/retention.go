@@ -26,6 +26,9 @@ type Retention struct {
 
 // newRetention applies a topic's configuration to records that are produced at the time now.
 func newRetention(config map[string]string, records stats, now time.Time) Retention {
+	if !deletes(config) {
+		return Retention{Ms: unlimited, Bytes: unlimited}
+	}
 	r := Retention{Ms: limitOf(config, retentionMsKey), Bytes: limitOf(config, retentionBytesKey)}
 	oldestMs := cmp.Or(records.oldest, now).UnixMilli() // Without timestamps, Kafka uses the time of the write.
 	if records.records > 0 && r.Ms != unlimited && r.Ms <= lastExpiryMs-oldestMs {
@@ -55,6 +58,11 @@ func HaveSameRetention(a, b *framev1.TopicSettings) bool {
 		return cmp.Or(a.GetOverrides()[key], a.GetDefaults()[key]) != cmp.Or(b.GetOverrides()[key], b.GetDefaults()[key])
 	}
 	return a != nil && b != nil && !slices.ContainsFunc([]string{retentionMsKey, retentionBytesKey, cleanupPolicyKey}, differs)
+}
+
+// IsCompacted reports whether a topic's settings, which may be nil, can have compact in their cleanup.policy.
+func IsCompacted(settings *framev1.TopicSettings) bool {
+	return settings == nil || compacts(settings.GetOverrides()) || compacts(settings.GetDefaults())
 }
 
 // limitOf returns a numeric setting of a topic, or unlimited if the setting is negative or absent.

@@ -238,6 +238,8 @@ func (t *Target) findPostponed(now time.Time) []Conflict {
 	if t.Original.IsRetentionProven {
 		needed, at = t.unread(), now
 	}
+	// A topic keeps the records without a key that it has. Its cleaner drops them, as the original's would have.
+	needed.needsHistory, needed.withoutKey = t.records().needsHistory, 0
 	return slices.DeleteFunc(findConflicts(t.settings.with(t.settings.wanted), needed, at), func(c Conflict) bool {
 		return c.Key != retentionMsKey && c.Key != retentionBytesKey && c.Key != cleanupPolicyKey
 	})

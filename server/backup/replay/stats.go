@@ -11,6 +11,10 @@ type stats struct {
 	records int64
 	// bytes is the sum of the records' sizes, and maxBytes is the largest one. See [sizeOf].
 	bytes, maxBytes int64
+	// withoutKey counts the records that a compacted topic would reject.
+	withoutKey int64
+	// needsHistory reports whether any record is not from the copy of a compacted topic, so that a compaction would lose data.
+	needsHistory bool
 	// oldest and newest are zero if no record has a timestamp.
 	oldest, newest time.Time
 }
@@ -33,6 +37,9 @@ func sizeOf(r *kgo.Record) int64 {
 func (s *stats) add(r *kgo.Record) {
 	size := sizeOf(r)
 	one := stats{records: 1, bytes: size, maxBytes: size}
+	if r.Key == nil {
+		one.withoutKey = 1
+	}
 	if r.Timestamp.UnixMilli() >= 0 { // Kafka uses -1 for a record without a timestamp.
 		one.oldest = r.Timestamp
 		one.newest = r.Timestamp
@@ -43,6 +50,8 @@ func (s *stats) add(r *kgo.Record) {
 func (s *stats) merge(other stats) {
 	s.records += other.records
 	s.bytes += other.bytes
+	s.withoutKey += other.withoutKey
+	s.needsHistory = s.needsHistory || other.needsHistory
 	s.maxBytes = max(s.maxBytes, other.maxBytes)
 	if other.oldest.IsZero() {
 		return

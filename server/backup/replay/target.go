@@ -109,7 +109,9 @@ func (t *Target) Resumed(partition int32) int64 { return t.outputs[partition].re
 // records describes the records that the output gets, including those that it has.
 func (o *output) records() (all stats) {
 	for _, p := range o.sources {
-		all.merge(sumOf(p.committed))
+		records := sumOf(p.committed)
+		records.needsHistory = records.records > 0 && (!p.log.IsCopy() || !IsCompacted(o.target.Original.Settings))
+		all.merge(records)
 	}
 	return all
 }

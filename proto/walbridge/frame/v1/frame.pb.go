@@ -669,7 +669,7 @@ func (x *PinSet) GetProcessId() []byte {
 	return nil
 }
 
-// DeletedTopic is a topic that has left the cluster's metadata.
+// DeletedTopic is a topic that has left the cluster's metadata, or a copy that no recovery needs.
 type DeletedTopic struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Kafka's topic id, 16 bytes, big-endian.
@@ -758,7 +758,8 @@ type Pin struct {
 	// The offset from which the backup must have every record of the log. Earlier records had left the leader's disk for tiered storage
 	// before the first upload was complete. Later leaders inherit it. If it is unset, assume restore_start_offset.
 	WholeFromOffset *int64 `protobuf:"varint,14,opt,name=whole_from_offset,json=wholeFromOffset,proto3,oneof" json:"whole_from_offset,omitempty"`
-	// Whether the broker's topic lists select the topic. If so and backed_up is false, the topic cannot be backed up. backed_up implies it.
+	// Whether the broker's topic lists select the topic. backed_up implies it. Without backed_up and lacks_copy_since_ms, a selected
+	// topic has no backup.
 	Selected bool `protobuf:"varint,15,opt,name=selected,proto3" json:"selected,omitempty"`
 	// The end of the leader epoch history, ascending. Unlike lineage, it may omit earlier epochs.
 	RecentEpochs []*EpochStart `protobuf:"bytes,16,rep,name=recent_epochs,json=recentEpochs,proto3" json:"recent_epochs,omitempty"`
@@ -770,6 +771,11 @@ type Pin struct {
 	Settings *TopicSettings `protobuf:"bytes,21,opt,name=settings,proto3" json:"settings,omitempty"`
 	// Set for a partition of __consumer_offsets that the agent has read. If it is unset, the offsets of that partition's groups are unknown.
 	CommittedOffsets *CommittedOffsets `protobuf:"bytes,22,opt,name=committed_offsets,json=committedOffsets,proto3" json:"committed_offsets,omitempty"`
+	// Set in the pin of a copy. topic_id is then the copy's, and backed_up is true.
+	Copy *Copy `protobuf:"bytes,23,opt,name=copy,proto3" json:"copy,omitempty"`
+	// Set in the topic's own pin if the leader backs up the partition as copies. backed_up is then false. It is the time since which the
+	// partition has lacked a complete copy that follows the log, in Unix milliseconds, or 0 if it has one. Later leaders inherit that time.
+	LacksCopySinceMs *int64 `protobuf:"varint,24,opt,name=lacks_copy_since_ms,json=lacksCopySinceMs,proto3,oneof" json:"lacks_copy_since_ms,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -944,6 +950,92 @@ func (x *Pin) GetCommittedOffsets() *CommittedOffsets {
 	return nil
 }
 
+func (x *Pin) GetCopy() *Copy {
+	if x != nil {
+		return x.Copy
+	}
+	return nil
+}
+
+func (x *Pin) GetLacksCopySinceMs() int64 {
+	if x != nil && x.LacksCopySinceMs != nil {
+		return *x.LacksCopySinceMs
+	}
+	return 0
+}
+
+// Copy describes one upload of a compacted partition. A partition's copies are ordered by leader epoch, broker_epoch and number.
+type Copy struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Kafka's id of the topic, 16 bytes, big-endian.
+	SourceTopicId []byte `protobuf:"bytes,1,opt,name=source_topic_id,json=sourceTopicId,proto3" json:"source_topic_id,omitempty"`
+	BrokerEpoch   int64  `protobuf:"varint,2,opt,name=broker_epoch,json=brokerEpoch,proto3" json:"broker_epoch,omitempty"`
+	// It grows within a broker's process.
+	Number int64 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`
+	// The time from which the copy's sections have given the partition's table, in Unix milliseconds, or 0.
+	CompletedAtMs int64 `protobuf:"varint,4,opt,name=completed_at_ms,json=completedAtMs,proto3" json:"completed_at_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Copy) Reset() {
+	*x = Copy{}
+	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Copy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Copy) ProtoMessage() {}
+
+func (x *Copy) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Copy.ProtoReflect.Descriptor instead.
+func (*Copy) Descriptor() ([]byte, []int) {
+	return file_walbridge_frame_v1_frame_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Copy) GetSourceTopicId() []byte {
+	if x != nil {
+		return x.SourceTopicId
+	}
+	return nil
+}
+
+func (x *Copy) GetBrokerEpoch() int64 {
+	if x != nil {
+		return x.BrokerEpoch
+	}
+	return 0
+}
+
+func (x *Copy) GetNumber() int64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Copy) GetCompletedAtMs() int64 {
+	if x != nil {
+		return x.CompletedAtMs
+	}
+	return 0
+}
+
 // TopicSettings has what a replay needs to create a topic again.
 type TopicSettings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -965,7 +1057,7 @@ type TopicSettings struct {
 
 func (x *TopicSettings) Reset() {
 	*x = TopicSettings{}
-	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[8]
+	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -977,7 +1069,7 @@ func (x *TopicSettings) String() string {
 func (*TopicSettings) ProtoMessage() {}
 
 func (x *TopicSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[8]
+	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -990,7 +1082,7 @@ func (x *TopicSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicSettings.ProtoReflect.Descriptor instead.
 func (*TopicSettings) Descriptor() ([]byte, []int) {
-	return file_walbridge_frame_v1_frame_proto_rawDescGZIP(), []int{8}
+	return file_walbridge_frame_v1_frame_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TopicSettings) GetReplicationFactor() int32 {
@@ -1045,7 +1137,7 @@ type CommittedOffsets struct {
 
 func (x *CommittedOffsets) Reset() {
 	*x = CommittedOffsets{}
-	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[9]
+	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1057,7 +1149,7 @@ func (x *CommittedOffsets) String() string {
 func (*CommittedOffsets) ProtoMessage() {}
 
 func (x *CommittedOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[9]
+	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1070,7 +1162,7 @@ func (x *CommittedOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommittedOffsets.ProtoReflect.Descriptor instead.
 func (*CommittedOffsets) Descriptor() ([]byte, []int) {
-	return file_walbridge_frame_v1_frame_proto_rawDescGZIP(), []int{9}
+	return file_walbridge_frame_v1_frame_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CommittedOffsets) GetTopics() []*TopicOffsets {
@@ -1094,7 +1186,7 @@ type TopicOffsets struct {
 
 func (x *TopicOffsets) Reset() {
 	*x = TopicOffsets{}
-	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[10]
+	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1106,7 +1198,7 @@ func (x *TopicOffsets) String() string {
 func (*TopicOffsets) ProtoMessage() {}
 
 func (x *TopicOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[10]
+	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1119,7 +1211,7 @@ func (x *TopicOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicOffsets.ProtoReflect.Descriptor instead.
 func (*TopicOffsets) Descriptor() ([]byte, []int) {
-	return file_walbridge_frame_v1_frame_proto_rawDescGZIP(), []int{10}
+	return file_walbridge_frame_v1_frame_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *TopicOffsets) GetTopicId() []byte {
@@ -1157,7 +1249,7 @@ type GroupOffsets struct {
 
 func (x *GroupOffsets) Reset() {
 	*x = GroupOffsets{}
-	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[11]
+	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1169,7 +1261,7 @@ func (x *GroupOffsets) String() string {
 func (*GroupOffsets) ProtoMessage() {}
 
 func (x *GroupOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[11]
+	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1182,7 +1274,7 @@ func (x *GroupOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupOffsets.ProtoReflect.Descriptor instead.
 func (*GroupOffsets) Descriptor() ([]byte, []int) {
-	return file_walbridge_frame_v1_frame_proto_rawDescGZIP(), []int{11}
+	return file_walbridge_frame_v1_frame_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GroupOffsets) GetGroup() string {
@@ -1227,7 +1319,7 @@ type UploadedRange struct {
 
 func (x *UploadedRange) Reset() {
 	*x = UploadedRange{}
-	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[12]
+	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1239,7 +1331,7 @@ func (x *UploadedRange) String() string {
 func (*UploadedRange) ProtoMessage() {}
 
 func (x *UploadedRange) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[12]
+	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1252,7 +1344,7 @@ func (x *UploadedRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadedRange.ProtoReflect.Descriptor instead.
 func (*UploadedRange) Descriptor() ([]byte, []int) {
-	return file_walbridge_frame_v1_frame_proto_rawDescGZIP(), []int{12}
+	return file_walbridge_frame_v1_frame_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *UploadedRange) GetStartOffset() int64 {
@@ -1289,7 +1381,7 @@ type SkippedRange struct {
 
 func (x *SkippedRange) Reset() {
 	*x = SkippedRange{}
-	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[13]
+	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1301,7 +1393,7 @@ func (x *SkippedRange) String() string {
 func (*SkippedRange) ProtoMessage() {}
 
 func (x *SkippedRange) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[13]
+	mi := &file_walbridge_frame_v1_frame_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1314,7 +1406,7 @@ func (x *SkippedRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SkippedRange.ProtoReflect.Descriptor instead.
 func (*SkippedRange) Descriptor() ([]byte, []int) {
-	return file_walbridge_frame_v1_frame_proto_rawDescGZIP(), []int{13}
+	return file_walbridge_frame_v1_frame_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SkippedRange) GetFirstOffset() int64 {
@@ -1409,7 +1501,7 @@ const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
 	"process_id\x18\x05 \x01(\fR\tprocessId\"E\n" +
 	"\fDeletedTopic\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1a\n" +
-	"\bsequence\x18\x02 \x01(\x03R\bsequence\"\xd0\a\n" +
+	"\bsequence\x18\x02 \x01(\x03R\bsequence\"\xca\b\n" +
 	"\x03Pin\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12!\n" +
@@ -1431,9 +1523,17 @@ const file_walbridge_frame_v1_frame_proto_rawDesc = "" +
 	"\buploaded\x18\x13 \x01(\v2!.walbridge.frame.v1.UploadedRangeR\buploaded\x12:\n" +
 	"\askipped\x18\x14 \x03(\v2 .walbridge.frame.v1.SkippedRangeR\askipped\x12=\n" +
 	"\bsettings\x18\x15 \x01(\v2!.walbridge.frame.v1.TopicSettingsR\bsettings\x12Q\n" +
-	"\x11committed_offsets\x18\x16 \x01(\v2$.walbridge.frame.v1.CommittedOffsetsR\x10committedOffsetsB\x17\n" +
+	"\x11committed_offsets\x18\x16 \x01(\v2$.walbridge.frame.v1.CommittedOffsetsR\x10committedOffsets\x12,\n" +
+	"\x04copy\x18\x17 \x01(\v2\x18.walbridge.frame.v1.CopyR\x04copy\x122\n" +
+	"\x13lacks_copy_since_ms\x18\x18 \x01(\x03H\x02R\x10lacksCopySinceMs\x88\x01\x01B\x17\n" +
 	"\x15_restore_start_offsetB\x14\n" +
-	"\x12_whole_from_offset\"\xca\x03\n" +
+	"\x12_whole_from_offsetB\x16\n" +
+	"\x14_lacks_copy_since_ms\"\x91\x01\n" +
+	"\x04Copy\x12&\n" +
+	"\x0fsource_topic_id\x18\x01 \x01(\fR\rsourceTopicId\x12!\n" +
+	"\fbroker_epoch\x18\x02 \x01(\x03R\vbrokerEpoch\x12\x16\n" +
+	"\x06number\x18\x03 \x01(\x03R\x06number\x12&\n" +
+	"\x0fcompleted_at_ms\x18\x04 \x01(\x03R\rcompletedAtMs\"\xca\x03\n" +
 	"\rTopicSettings\x12-\n" +
 	"\x12replication_factor\x18\x01 \x01(\x05R\x11replicationFactor\x12N\n" +
 	"\toverrides\x18\x02 \x03(\v20.walbridge.frame.v1.TopicSettings.OverridesEntryR\toverrides\x12K\n" +
@@ -1491,7 +1591,7 @@ func file_walbridge_frame_v1_frame_proto_rawDescGZIP() []byte {
 }
 
 var file_walbridge_frame_v1_frame_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_walbridge_frame_v1_frame_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_walbridge_frame_v1_frame_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_walbridge_frame_v1_frame_proto_goTypes = []any{
 	(SkipCause)(0),           // 0: walbridge.frame.v1.SkipCause
 	(*FrameIndex)(nil),       // 1: walbridge.frame.v1.FrameIndex
@@ -1502,14 +1602,15 @@ var file_walbridge_frame_v1_frame_proto_goTypes = []any{
 	(*PinSet)(nil),           // 6: walbridge.frame.v1.PinSet
 	(*DeletedTopic)(nil),     // 7: walbridge.frame.v1.DeletedTopic
 	(*Pin)(nil),              // 8: walbridge.frame.v1.Pin
-	(*TopicSettings)(nil),    // 9: walbridge.frame.v1.TopicSettings
-	(*CommittedOffsets)(nil), // 10: walbridge.frame.v1.CommittedOffsets
-	(*TopicOffsets)(nil),     // 11: walbridge.frame.v1.TopicOffsets
-	(*GroupOffsets)(nil),     // 12: walbridge.frame.v1.GroupOffsets
-	(*UploadedRange)(nil),    // 13: walbridge.frame.v1.UploadedRange
-	(*SkippedRange)(nil),     // 14: walbridge.frame.v1.SkippedRange
-	nil,                      // 15: walbridge.frame.v1.TopicSettings.OverridesEntry
-	nil,                      // 16: walbridge.frame.v1.TopicSettings.DefaultsEntry
+	(*Copy)(nil),             // 9: walbridge.frame.v1.Copy
+	(*TopicSettings)(nil),    // 10: walbridge.frame.v1.TopicSettings
+	(*CommittedOffsets)(nil), // 11: walbridge.frame.v1.CommittedOffsets
+	(*TopicOffsets)(nil),     // 12: walbridge.frame.v1.TopicOffsets
+	(*GroupOffsets)(nil),     // 13: walbridge.frame.v1.GroupOffsets
+	(*UploadedRange)(nil),    // 14: walbridge.frame.v1.UploadedRange
+	(*SkippedRange)(nil),     // 15: walbridge.frame.v1.SkippedRange
+	nil,                      // 16: walbridge.frame.v1.TopicSettings.OverridesEntry
+	nil,                      // 17: walbridge.frame.v1.TopicSettings.DefaultsEntry
 }
 var file_walbridge_frame_v1_frame_proto_depIdxs = []int32{
 	2,  // 0: walbridge.frame.v1.FrameIndex.entries:type_name -> walbridge.frame.v1.Entry
@@ -1520,20 +1621,21 @@ var file_walbridge_frame_v1_frame_proto_depIdxs = []int32{
 	7,  // 5: walbridge.frame.v1.PinSet.deleted_topics:type_name -> walbridge.frame.v1.DeletedTopic
 	3,  // 6: walbridge.frame.v1.Pin.lineage:type_name -> walbridge.frame.v1.EpochStart
 	3,  // 7: walbridge.frame.v1.Pin.recent_epochs:type_name -> walbridge.frame.v1.EpochStart
-	13, // 8: walbridge.frame.v1.Pin.uploaded:type_name -> walbridge.frame.v1.UploadedRange
-	14, // 9: walbridge.frame.v1.Pin.skipped:type_name -> walbridge.frame.v1.SkippedRange
-	9,  // 10: walbridge.frame.v1.Pin.settings:type_name -> walbridge.frame.v1.TopicSettings
-	10, // 11: walbridge.frame.v1.Pin.committed_offsets:type_name -> walbridge.frame.v1.CommittedOffsets
-	15, // 12: walbridge.frame.v1.TopicSettings.overrides:type_name -> walbridge.frame.v1.TopicSettings.OverridesEntry
-	16, // 13: walbridge.frame.v1.TopicSettings.defaults:type_name -> walbridge.frame.v1.TopicSettings.DefaultsEntry
-	11, // 14: walbridge.frame.v1.CommittedOffsets.topics:type_name -> walbridge.frame.v1.TopicOffsets
-	12, // 15: walbridge.frame.v1.TopicOffsets.groups:type_name -> walbridge.frame.v1.GroupOffsets
-	0,  // 16: walbridge.frame.v1.SkippedRange.cause:type_name -> walbridge.frame.v1.SkipCause
-	17, // [17:17] is the sub-list for method output_type
-	17, // [17:17] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	14, // 8: walbridge.frame.v1.Pin.uploaded:type_name -> walbridge.frame.v1.UploadedRange
+	15, // 9: walbridge.frame.v1.Pin.skipped:type_name -> walbridge.frame.v1.SkippedRange
+	10, // 10: walbridge.frame.v1.Pin.settings:type_name -> walbridge.frame.v1.TopicSettings
+	11, // 11: walbridge.frame.v1.Pin.committed_offsets:type_name -> walbridge.frame.v1.CommittedOffsets
+	9,  // 12: walbridge.frame.v1.Pin.copy:type_name -> walbridge.frame.v1.Copy
+	16, // 13: walbridge.frame.v1.TopicSettings.overrides:type_name -> walbridge.frame.v1.TopicSettings.OverridesEntry
+	17, // 14: walbridge.frame.v1.TopicSettings.defaults:type_name -> walbridge.frame.v1.TopicSettings.DefaultsEntry
+	12, // 15: walbridge.frame.v1.CommittedOffsets.topics:type_name -> walbridge.frame.v1.TopicOffsets
+	13, // 16: walbridge.frame.v1.TopicOffsets.groups:type_name -> walbridge.frame.v1.GroupOffsets
+	0,  // 17: walbridge.frame.v1.SkippedRange.cause:type_name -> walbridge.frame.v1.SkipCause
+	18, // [18:18] is the sub-list for method output_type
+	18, // [18:18] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_frame_v1_frame_proto_init() }
@@ -1550,7 +1652,7 @@ func file_walbridge_frame_v1_frame_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_frame_v1_frame_proto_rawDesc), len(file_walbridge_frame_v1_frame_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   16,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
