@@ -15,7 +15,6 @@ import io.walbridge.proto.v1.AgentResponse;
 import io.walbridge.proto.v1.AgentState;
 import io.walbridge.proto.v1.ReportAgentRequest;
 import io.walbridge.proto.v1.ReportAgentResponse;
-import io.walbridge.proto.v1.ReuploadRequest;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
 import io.walbridge.shim.ProtoMapping;
 import org.apache.kafka.common.Uuid;
@@ -77,11 +76,8 @@ final class AgentReporter implements WorkerLoop.Step {
         /** Adds what the cluster's metadata and the backup contribute to a report, as far as they are available. */
         void complete(ReportAgentRequest.Builder report);
 
-        /** Passes the daemon's request to the backup. */
-        default void reupload(ReuploadRequest request) {}
-
-        /** Tells the backup that the daemon has the pins of the last report, so the next one needs only those that change. */
-        default void acknowledgePins() {}
+        /** Passes the daemon's response to the backup. */
+        default void follow(ReportAgentResponse response) {}
     }
 
     /** @param config the KafkaConfig */
@@ -144,12 +140,7 @@ final class AgentReporter implements WorkerLoop.Step {
         try {
             ReportAgentResponse response = send(report);
             forkedBackups.add(response.getForkedFromList());
-            if (response.getAcceptsChangedPins()) {
-                source.acknowledgePins();
-            }
-            if (response.hasReupload()) {
-                source.reupload(response.getReupload());
-            }
+            source.follow(response);
         } catch (RuntimeException | LinkageError e) {
             // The features that need the daemon log that it is unreachable.
             LOG.debug("Cannot report to the daemon", e);

@@ -35,7 +35,7 @@ import io.walbridge.proto.v1.AgentResponse;
 import io.walbridge.proto.v1.ClientTraffic;
 import io.walbridge.proto.v1.FeatureStatus;
 import io.walbridge.proto.v1.ReportAgentRequest;
-import io.walbridge.proto.v1.ReuploadRequest;
+import io.walbridge.proto.v1.ReportAgentResponse;
 import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.requests.FetchRequest;
 import org.apache.kafka.common.requests.RequestContext;
@@ -306,16 +306,9 @@ final class AgentRuntime {
         }
 
         @Override
-        public void reupload(ReuploadRequest request) {
+        public void follow(ReportAgentResponse response) {
             if (backup != null) {
-                backup.reupload(request);
-            }
-        }
-
-        @Override
-        public void acknowledgePins() {
-            if (backup != null) {
-                backup.acknowledgePins();
+                backup.follow(response);
             }
         }
     }

@@ -17,8 +17,8 @@ import io.walbridge.agent.worker.Threads;
 import io.walbridge.agent.worker.WorkerLoop;
 import io.walbridge.proto.v1.AgentReport;
 import io.walbridge.proto.v1.IneligibleTopic;
+import io.walbridge.proto.v1.ReportAgentResponse;
 import io.walbridge.proto.v1.RetentionPins;
-import io.walbridge.proto.v1.ReuploadRequest;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
@@ -32,6 +32,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.ThreadFactory;
+import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.Predicate;
 
@@ -71,6 +72,9 @@ final class BackupRun {
     private final Thread groupThread;
     private final boolean reportsPins;
     private final WatermarkCap cap;
+    private final CopyScheduler copies;
+    private final WorkerLoop copyLoop;
+    private final Thread copyThread;
     private final UploadRegistry registry;
     private final List<UploadEngine> engines;
     private final UploadStatus status;
@@ -82,10 +86,11 @@ final class BackupRun {
      * The state that outlives a run, so that the next run can resume.
      *
      * @param stoppedUploads the positions that the uploads had when they stopped
+     * @param copyNumbers counts the copies of compacted partitions
      */
-    record RetainedState(UploadMetrics metrics, UploadPositions stoppedUploads, PinReporter pins) {
+    record RetainedState(UploadMetrics metrics, UploadPositions stoppedUploads, PinReporter pins, AtomicLong copyNumbers) {
         RetainedState() {
-            this(new UploadMetrics(), new UploadPositions(), new PinReporter());
+            this(new UploadMetrics(), new UploadPositions(), new PinReporter(), new AtomicLong());
         }
     }
 
@@ -111,9 +116,12 @@ final class BackupRun {
         groupThread = threadFactory("walbridge-groups-").newThread(groupLoop);
 
         // These parts determine what is uploaded, and when.
+        copies = new CopyScheduler(broker, dirtyPartitions, retained.copyNumbers(), reportsPins, throttle);
+        copyLoop = new WorkerLoop(this::advanceCopies, throttle);
+        copyThread = threadFactory("walbridge-copies-").newThread(copyLoop);
         DirtyPartitions dirtySyncPartitions = new DirtyPartitions();
         registry = new UploadRegistry(broker, config.selection(), dirtyPartitions, dirtySyncPartitions, retained.stoppedUploads(),
-                verifier, retained.pins(), reportsPins, cap);
+                verifier, retained.pins(), reportsPins, cap, copies);
         engines = List.of(newEngine("walbridge-", dirtyPartitions, config, throttle),
                 newEngine("walbridge-awaited-", dirtySyncPartitions, config, throttle));
 
@@ -139,6 +147,7 @@ final class BackupRun {
         checkpointThread.start();
         if (reportsPins) {
             groupThread.start();
+            copyThread.start();
         }
     }
 
@@ -149,8 +158,21 @@ final class BackupRun {
         dirtyPartitions.wake();
     }
 
-    void reupload(ReuploadRequest request) {
-        registry.reupload(request);
+    /** Acts on the daemon's response to a report. */
+    void follow(ReportAgentResponse response) {
+        boolean couldCopy = copies.mayCopy();
+        copies.update(response);
+        if (copies.mayCopy() != couldCopy) {
+            registry.requestRefresh();
+        }
+        LockSupport.unpark(copyThread);
+        if (response.hasReupload()) {
+            registry.reupload(response.getReupload());
+        }
+    }
+
+    private void advanceCopies() {
+        LockSupport.parkNanos(copies.advance(registry.current(), System.nanoTime()).toNanos());
     }
 
     UploadStatus status() {
@@ -185,7 +207,7 @@ final class BackupRun {
     }
 
     private PinReporter.Backup backupState() {
-        return new PinReporter.Backup(isSelected, cap::selects, registry.byLeader(), groups.snapshot());
+        return new PinReporter.Backup(isSelected, cap::selects, registry.byLeader(), groups.snapshot(), copies.mayCopy());
     }
 
     private Predicate<String> withSyncTopics(TopicSelection selection) {
@@ -194,7 +216,7 @@ final class BackupRun {
 
     /** Returns the positions for a checkpoint. If a partition has several, its latest position comes last. */
     private List<UploadPosition> uploadPositions() {
-        List<PartitionBackup> uploads = registry.current();
+        List<PartitionBackup> uploads = registry.resumable().toList();
         List<UploadPosition> positions = new ArrayList<>(verifier.positions());
         positions.addAll(retained.stoppedUploads().all());
         for (PartitionBackup upload : uploads) {
@@ -209,7 +231,7 @@ final class BackupRun {
     /** Waits until the records that have been appended so far are uploaded. It gives up at once if uploads are failing. */
     void flush(Duration timeout) throws InterruptedException {
         long deadlineNanos = System.nanoTime() + timeout.toNanos();
-        Map<PartitionBackup, Long> logEnds = new HashMap<>();
+        Map<LogUpload, Long> logEnds = new HashMap<>();
         status.active().forEach(upload -> logEnds.put(upload, upload.leader().logEndOffset()));
         while (status.active().anyMatch(upload -> isBehind(upload, logEnds.getOrDefault(upload, 0L)))) {
             if (retained.metrics().isFailing() || System.nanoTime() - deadlineNanos >= 0) {
@@ -222,7 +244,7 @@ final class BackupRun {
     }
 
     /** Whether an upload has yet to reach an offset. It has no lag if the records in between have left the log. */
-    private static boolean isBehind(PartitionBackup upload, long offset) {
+    private static boolean isBehind(LogUpload upload, long offset) {
         return upload.lag() > 0 && upload.storedEnd() < offset;
     }
 
@@ -244,6 +266,8 @@ final class BackupRun {
         engines.forEach(UploadEngine::stop);
         groupLoop.stop();
         LockSupport.unpark(groupThread);
+        copyLoop.stop();
+        LockSupport.unpark(copyThread);
         broker.removeOnLeadershipChange(onLeadershipChange);
         // The rest runs on a separate thread, because closing the storage manager may block indefinitely.
         Thread shutdownThread = threadFactory("walbridge-end-").newThread(() -> shutDown(deadlineNanos));
@@ -262,6 +286,7 @@ final class BackupRun {
             checkpointer.stop();
             Threads.join(checkpointThread, deadlineNanos);
             Threads.join(groupThread, deadlineNanos);
+            Threads.join(copyThread, deadlineNanos);
         } catch (InterruptedException e) {
             LOG.debug("Interrupted while stopping the upload", e);
         } finally {

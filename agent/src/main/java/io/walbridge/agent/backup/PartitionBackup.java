@@ -10,6 +10,7 @@ import io.walbridge.proto.frame.v1.Pin;
 import io.walbridge.proto.frame.v1.SkipCause;
 import io.walbridge.proto.frame.v1.SkippedRange;
 import io.walbridge.proto.frame.v1.UploadedRange;
+import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.server.log.remote.storage.RemoteWalLogSegmentMetadata;
 
 import java.time.Duration;
@@ -19,14 +20,14 @@ import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.stream.Stream;
 
 /**
- * The backup of one partition in one leader epoch. It adds to the engine's cursors what a restart and a restore need: where
+ * The backup of one partition in one leader epoch, under the topic's own id. It adds to the engine's cursors what a restart and a restore need: where
  * the upload can resume, and whether the backup has the whole log. Thread-safe once it has begun.
  *
  * <p>It has two cursors, so that new records never wait for old ones. The <em>tail</em> starts at the high watermark and follows
  * the log end; the clients of a synchronous partition wait only for that one. The <em>backlog</em> ends where the tail starts.
  * Each range that must be uploaded again gets one more cursor, a <em>reupload</em>.
  */
-final class PartitionBackup {
+final class PartitionBackup implements LogUpload {
     private final UploadCursor backlog;
     private final UploadCursor tail;
     private final ResumePoint resumedFrom;
@@ -44,28 +45,56 @@ final class PartitionBackup {
     private final long initialStart;
     private final SkippedRanges skipped = new SkippedRanges();
     private final Queue<UploadCursor> reuploads = new ConcurrentLinkedQueue<>();
+    /** Null if the upload stores cleaned batches too. */
+    private final Runnable onCleaned;
+    private volatile boolean hasCleanedBatches;
 
     /**
      * @param backlog starts at the first offset that is not known to be in the backup
      * @param resumedFrom the source of that offset, or null if it is the log's start
      * @param initialStart the offset from which this broker has uploaded or skipped every record before the backlog
+     * @param onCleaned if it is not null, it is called when the upload has reached offsets that the cleaner has changed. That cursor then
+     *     stops, because earlier sections may have the records of a tombstone or an abort marker that is gone.
      */
-    PartitionBackup(UploadCursor backlog, UploadCursor tail, ResumePoint resumedFrom, long initialStart, boolean isSynchronous) {
+    PartitionBackup(UploadCursor backlog, UploadCursor tail, ResumePoint resumedFrom, long initialStart, boolean isSynchronous,
+            Runnable onCleaned) {
         this.backlog = backlog;
         this.tail = tail;
         this.resumedFrom = resumedFrom;
         this.isSynchronous = isSynchronous;
         this.initialStart = initialStart;
+        this.onCleaned = onCleaned;
         tail.takeOverFrom(backlog);
         tail.setAppendListener(this::markBusy);
-        cursors().forEach(cursor -> cursor.skipInto(skipped));
+        cursors().forEach(this::addFilter);
+    }
+
+    private void addFilter(UploadCursor cursor) {
+        cursor.skipInto(skipped);
+        if (onCleaned != null) {
+            cursor.requireOriginals(cause -> cause == SkipCause.SKIP_CAUSE_NOT_IN_LOG, () -> {
+                hasCleanedBatches = true;
+                onCleaned.run();
+            });
+        }
+    }
+
+    @Override
+    public boolean hasCleanedBatches() {
+        return hasCleanedBatches;
+    }
+
+    @Override
+    public TopicIdPartition storedAs() {
+        return leader().id();
     }
 
     boolean isSynchronous() {
         return isSynchronous;
     }
 
-    List<UploadCursor> cursors() {
+    @Override
+    public List<UploadCursor> cursors() {
         return reuploads.isEmpty() ? List.of(backlog, tail) : Stream.concat(Stream.of(backlog, tail), reuploads.stream()).toList();
     }
 
@@ -75,11 +104,13 @@ final class PartitionBackup {
         return hasJoined ? tail : backlog;
     }
 
-    LeaderPartition leader() {
+    @Override
+    public LeaderPartition leader() {
         return backlog.leader();
     }
 
-    boolean isStopped() {
+    @Override
+    public boolean isStopped() {
         return backlog.isStopped();
     }
 
@@ -104,21 +135,23 @@ final class PartitionBackup {
     }
 
     /** Uploads the offsets in [from, to) again, as far as the local log has them and the upload has passed them. */
-    void reupload(long from, long to) {
+    @Override
+    public void reupload(long from, long to) {
         long start = Math.max(from, leader().localLogStartOffset());
         long end = Math.min(to, storedEnd());
         if (start >= end) {
             return;
         }
         UploadCursor cursor = backlog.forRange(start, end);
-        cursor.skipInto(skipped);
+        addFilter(cursor);
         reuploads.add(cursor);
         markBusy();
         cursor.begin();
     }
 
     /** Whether a reupload has offsets left. One that has stopped at a rejected section does not count, because it may never end. */
-    boolean isReuploading() {
+    @Override
+    public boolean isReuploading() {
         reuploads.removeIf(cursor -> cursor.lag() == 0);
         return reuploads.stream().anyMatch(cursor -> cursor.rejection().isEmpty());
     }
@@ -128,29 +161,29 @@ final class PartitionBackup {
         reuploads.clear();
     }
 
-    /** Stops the upload permanently. Requests that are in flight may still complete. */
-    void stop() {
+    @Override
+    public void stop() {
         cursors().forEach(UploadCursor::stop);
     }
 
-    /** See {@link BackupMXBean#getStoredStarts}. */
-    long storedStart() {
+    @Override
+    public long storedStart() {
         boolean hasBacklogExpired = tail.storedStart() > backlog.targetOffset();
         return hasBacklogExpired ? tail.storedStart() : backlog.storedStart();
     }
 
-    /** See {@link BackupMXBean#storedEnd}. */
-    long storedEnd() {
+    @Override
+    public long storedEnd() {
         return leadingCursor().storedEnd();
     }
 
-    /** Returns the number of offsets that remain to be uploaded. */
-    long lag() {
+    @Override
+    public long lag() {
         return cursors().stream().mapToLong(UploadCursor::lag).sum();
     }
 
-    /** Whether the log is restorable, and nothing remains to be uploaded. Until the next append, it reads only a flag. */
-    boolean isCaughtUp() {
+    @Override
+    public boolean isCaughtUp() {
         if (isQuiet) {
             return true;
         }
@@ -166,20 +199,20 @@ final class PartitionBackup {
         return isQuiet;
     }
 
-    /** Returns the log end offset at which {@link #isCaughtUp} has last been true. */
-    long caughtUpAt() {
+    @Override
+    public long caughtUpAt() {
         return caughtUpAt;
     }
 
-    /** Call this after the upload has got something to do. */
-    void markBusy() {
+    @Override
+    public void markBusy() {
         if (isQuiet) {
             isQuiet = false;
         }
     }
 
-    /** Returns how long the tail's first missing record has been in the log. See {@link AppendTimes#sampleLag}. */
-    synchronized Duration sampleTailLag(long nowNanos) {
+    @Override
+    public synchronized Duration sampleTailLag(long nowNanos) {
         if (isQuiet) {
             quietAtNanos = nowNanos;
             wasQuietAtSample = true;
@@ -193,19 +226,23 @@ final class PartitionBackup {
         return appendTimes.sampleLag(nowNanos, firstMissing, tail.targetOffset());
     }
 
-    /** Whether the log can be restored from its start, except for recent appends. */
-    boolean isRestorable() {
+    @Override
+    public boolean isRestorable() {
         return storedEnd() >= initialLogEnd && areEarlierOffsetsStored();
     }
 
-    /** Adds what the upload has stored and skipped to the partition's pin. */
-    void describe(Pin.Builder pin) {
+    @Override
+    public List<Pin> describe(Pin.Builder pin) {
         long end = storedEnd(); // It is read first, so that the skipped ranges explain all gaps below it.
         pin.setUploaded(UploadedRange.newBuilder()
                 .setStartOffset(Math.min(startOfUploads(), end))
                 .setEndOffset(end)
                 .setLocalLogStartOffset(leader().localLogStartOffset()));
         pin.addAllSkipped(skipped.from(pin.getLogStartOffset()));
+        if (isRestorable()) { // The daemon keeps the first such offset of a partition.
+            pin.setWholeFromOffset(leader().localLogStartOffset());
+        }
+        return List.of();
     }
 
     /** Returns the offset from which this broker has uploaded or skipped every record, up to the stored end. */

@@ -9,7 +9,7 @@ import io.walbridge.agent.broker.LeaderPartition;
  */
 final class PinInputs {
     private final LeaderPartition leader;
-    private final PartitionBackup upload;
+    private final LogUpload upload;
     private final Object config;
     /** Such a pin always counts as changed, because its groups are read later than its offsets. */
     private final boolean hasGroups;
@@ -23,7 +23,7 @@ final class PinInputs {
      *
      * @param upload is null if the partition's upload is not running
      */
-    PinInputs(LeaderPartition leader, PartitionBackup upload) {
+    PinInputs(LeaderPartition leader, LogUpload upload) {
         this.leader = leader;
         this.upload = upload;
         config = leader.configVersion();

@@ -4,6 +4,7 @@ package io.walbridge.agent.backup;
 import io.walbridge.agent.broker.Broker;
 import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.agent.broker.LogCheckTimer;
+import io.walbridge.agent.broker.RecordBatches;
 import io.walbridge.proto.frame.v1.EpochStart;
 import io.walbridge.proto.frame.v1.Pin;
 import io.walbridge.proto.frame.v1.TopicSettings;
@@ -44,10 +45,10 @@ final class PinReporter {
     private final Map<Uuid, Long> missingSince = new LinkedHashMap<>();
     private final RestoreStarts restoreStarts = new RestoreStarts();
     /**
-     * The latest pin of each partition that this broker has uploaded, with its own time. Without these, a topic that is deleted
+     * The latest pins of each partition that this broker has uploaded, with their own time. Without these, a topic that is deleted
      * within seconds would have no stored pin, and so its backup would not be known to be complete.
      */
-    private final Map<TopicIdPartition, Pin> lastPins = new LinkedHashMap<>();
+    private final Map<TopicIdPartition, List<Pin>> lastPins = new LinkedHashMap<>();
     /** What the last report of all pins has found, or null. */
     private Baseline baseline;
     /** Whether the daemon has the pins of the last report. */
@@ -70,10 +71,11 @@ final class PinReporter {
      * @param isSelected whether a topic is selected for the backup, also for the synchronous one. Another selection must be another object.
      * @param uploads the running uploads
      * @param groups is null if the backup is not running
+     * @param mayCopy see {@link CopyScheduler#mayCopy}
      */
-    record Backup(Predicate<String> isSelected, Predicate<String> isSynchronous, Map<LeaderPartition, PartitionBackup> uploads,
-            GroupReader.Snapshot groups) {
-        static final Backup DISABLED = new Backup(topic -> false, topic -> false, Map.of(), null);
+    record Backup(Predicate<String> isSelected, Predicate<String> isSynchronous, Map<LeaderPartition, LogUpload> uploads,
+            GroupReader.Snapshot groups, boolean mayCopy) {
+        static final Backup DISABLED = new Backup(topic -> false, topic -> false, Map.of(), null, false);
     }
 
     /** Adds the pins to a report if they are known: only the changed ones if the daemon has the others, and otherwise all. */
@@ -125,9 +127,9 @@ final class PinReporter {
         leaders.forEach(leader -> addPin(pins, broker, leader, backup));
         restoreStarts.forgetUnused();
         trackDeletions(broker.topicIds(), nowNanos);
-        lastPins.forEach((partition, pin) -> {
+        lastPins.forEach((partition, last) -> {
             if (missingSince.containsKey(partition.topicId())) {
-                pins.addPartitions(pin);
+                pins.addAllPartitions(last);
             }
         });
         return withDeletions(pins);
@@ -143,13 +145,19 @@ final class PinReporter {
     }
 
     private void addPin(RetentionPins.Builder pins, Broker broker, LeaderPartition leader, Backup backup) {
-        readPin(broker, leader, backup.isSelected().test(leader.id().topic()), backup.uploads().get(leader))
+        Pin.Builder own = readPin(broker, leader, backup.isSelected().test(leader.id().topic()), backup.mayCopy())
                 .flatMap(pin -> withGroups(pin, leader, backup.groups()))
-                .map(pin -> withSettings(pin, baseline.settings().get(leader.id().topicId())).build())
-                .ifPresent(pin -> {
-                    pins.addPartitions(pin);
-                    lastPins.replace(leader.id(), pin);
-                });
+                .orElse(null);
+        if (own == null) {
+            return;
+        }
+        LogUpload upload = backup.uploads().get(leader);
+        List<Pin> all = new ArrayList<>(upload == null ? List.of() : upload.describe(own));
+        all.add(withSettings(own, baseline.settings().get(leader.id().topicId())).build());
+        if (leader.isStillLeader()) { // Otherwise the offsets may be those of another leader epoch.
+            pins.addAllPartitions(all);
+            lastPins.replace(leader.id(), all);
+        }
     }
 
     private RetentionPins withDeletions(RetentionPins.Builder pins) {
@@ -157,18 +165,14 @@ final class PinReporter {
         return pins.build();
     }
 
-    /**
-     * Returns a partition's pin, or empty if its topic is deleted or the broker is no longer its leader.
-     *
-     * @param upload is null if the partition's upload is not running
-     */
-    private Optional<Pin.Builder> readPin(Broker broker, LeaderPartition leader, boolean isSelected, PartitionBackup upload) {
+    /** Returns a partition's pin without the state of its upload, or empty if its topic is deleted. */
+    private Optional<Pin.Builder> readPin(Broker broker, LeaderPartition leader, boolean isSelected, boolean mayCopy) {
         long timeMs = System.currentTimeMillis();
         int partitionCount = broker.partitionCount(leader.id().topicId());
         if (partitionCount == 0) { // Kafka removes a deleted topic from the metadata before it stops the partitions.
             return Optional.empty();
         }
-        boolean isEligible = TopicSelection.ineligibilityReason(leader.isCompacted()).isEmpty();
+        boolean isCompacted = isSelected && leader.isCompacted();
         long logStart = leader.logStartOffset();
         long firstUntiered = leader.firstUntieredOffset();
         long highWatermark = leader.highWatermark();
@@ -181,17 +185,14 @@ final class PinReporter {
                 .setFirstRequiredOffset(logStart) // Kafka deletes the remote tier together with the topic.
                 .setRestoreStartOffset(firstUntiered > logStart ? restoreStarts.get(leader, firstUntiered) : logStart)
                 .setHighWatermark(highWatermark) // A restore names the offsets below it that it cannot find.
-                .setCommittedEpoch(epochOf(highWatermark - 1, epochs))
+                .setCommittedEpoch(RecordBatches.epochOf(highWatermark - 1, epochs))
                 .setTopic(leader.id().topic())
                 .setPartitionCount(partitionCount)
                 .setReportedAtMs(timeMs)
                 .setSelected(isSelected)
-                .setBackedUp(isEligible && isSelected);
-        if (upload != null) {
-            upload.describe(pin);
-        }
-        if (upload != null && upload.isRestorable()) { // The daemon keeps the first such offset of a partition.
-            pin.setWholeFromOffset(leader.localLogStartOffset());
+                .setBackedUp(isSelected && !isCompacted);
+        if (isCompacted && mayCopy) {
+            pin.setLacksCopySinceMs(timeMs);
         }
         List<EpochStart> lineage = new ArrayList<>();
         epochs.forEach((epoch, start) -> lineage.add(EpochStart.newBuilder().setEpoch(epoch).setStartOffset(start).build()));
@@ -199,8 +200,7 @@ final class PinReporter {
         if (firstUntiered > logStart) { // The remote tier has records, and the backup may have no section with their leader epochs.
             pin.addAllLineage(lineage);
         }
-        // After a leader change, the offsets may be those of another leader epoch.
-        return leader.isStillLeader() ? Optional.of(pin) : Optional.empty();
+        return Optional.of(pin);
     }
 
     /** Adds the groups of a partition of __consumer_offsets. Until those are read, it has no pin, so that its stored pin stays. */
@@ -214,16 +214,6 @@ final class PinReporter {
     /** @param settings those of the pin's topic, or null */
     private static Pin.Builder withSettings(Pin.Builder pin, TopicSettings settings) {
         return settings != null && pin.getPartition() == 0 ? pin.setSettings(settings) : pin;
-    }
-
-    /** Returns the leader epoch of an offset, or 0 if the offset precedes the history. */
-    private static int epochOf(long offset, NavigableMap<Integer, Long> history) {
-        for (Map.Entry<Integer, Long> epoch : history.descendingMap().entrySet()) {
-            if (epoch.getValue() <= offset) {
-                return epoch.getKey();
-            }
-        }
-        return 0;
     }
 
     /** Records the topics that have disappeared since the last report, and forgets those that disappeared long ago. */
@@ -245,7 +235,8 @@ final class PinReporter {
     synchronized void markUploaded(Broker broker, LeaderPartition leader, boolean isSynchronous) {
         existingTopics.add(leader.id().topicId());
         TopicSettings settings = StoredSettings.read(broker, List.of(leader), topic -> true, topic -> isSynchronous).get(leader.id().topicId());
-        readPin(broker, leader, /* isSelected= */ true, /* upload= */ null)
-                .ifPresent(pin -> lastPins.put(leader.id(), withSettings(pin, settings).build()));
+        readPin(broker, leader, /* isSelected= */ true, /* mayCopy= */ true)
+                .filter(pin -> leader.isStillLeader())
+                .ifPresent(pin -> lastPins.put(leader.id(), List.of(withSettings(pin, settings).build())));
     }
 }

@@ -4,11 +4,10 @@ package io.walbridge.agent.backup;
 import io.walbridge.agent.broker.TopicPatterns;
 
 import java.util.List;
-import java.util.Optional;
 import java.util.regex.Pattern;
 
-/** Selects the topics to back up: those that match a pattern, except the <em>ineligible</em> ones, which are compacted. */
-public final class TopicSelection {
+/** Selects the topics to back up: those that match a pattern. */
+final class TopicSelection {
     private final TopicPatterns topics;
 
     TopicSelection(List<Pattern> topics) {
@@ -18,13 +17,5 @@ public final class TopicSelection {
     /** No pattern selects an internal topic, so that a pattern for all topics raises no alert about them. */
     boolean matches(String topic) {
         return !topic.startsWith("__") && topics.matches(topic);
-    }
-
-    /** Returns why a selected topic cannot be uploaded, or empty if it can. */
-    public static Optional<String> ineligibilityReason(boolean compacted) {
-        if (compacted) {
-            return Optional.of("it is compacted, and a compacted log cannot be restored from a backup with limited retention");
-        }
-        return Optional.empty();
     }
 }

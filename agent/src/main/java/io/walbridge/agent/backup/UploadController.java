@@ -7,7 +7,7 @@ import io.walbridge.agent.upload.StorageManagerLoader;
 import io.walbridge.agent.upload.UploadMetrics;
 import io.walbridge.agent.worker.Threads;
 import io.walbridge.proto.v1.AgentReport;
-import io.walbridge.proto.v1.ReuploadRequest;
+import io.walbridge.proto.v1.ReportAgentResponse;
 import io.walbridge.proto.v1.SyncPartition;
 import org.apache.kafka.common.config.ConfigException;
 import org.apache.kafka.server.log.remote.storage.RemoteWalStorageManager;
@@ -122,16 +122,14 @@ public final class UploadController implements BackupMXBean {
         return Optional.of(report.build());
     }
 
-    /** Lets the next report omit the pins that have not changed. Call it only if the daemon has accepted that after the last report. */
-    public void acknowledgePins() {
-        retained.pins().acknowledge();
-    }
-
-    /** Uploads the offsets again that the daemon has not found in the buckets. It has no effect while the backup is not running. */
-    public void reupload(ReuploadRequest request) {
+    /** Acts on the daemon's response to the last report. */
+    public void follow(ReportAgentResponse response) {
+        if (response.getAcceptsChangedPins()) {
+            retained.pins().acknowledge();
+        }
         BackupRun running = manager;
         if (running != null) {
-            running.reupload(request);
+            running.follow(response);
         }
     }
 

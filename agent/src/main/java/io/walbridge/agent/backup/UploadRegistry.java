@@ -26,13 +26,14 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.NavigableMap;
-import java.util.Optional;
 import java.util.Set;
 import java.util.TreeMap;
+import java.util.concurrent.atomic.AtomicLong;
 import java.util.stream.Collectors;
+import java.util.stream.Stream;
 
 /**
- * Keeps one {@link PartitionBackup} for each selected partition that this broker leads. A <em>refresh</em> compares the
+ * Keeps one {@link LogUpload} for each selected partition that this broker leads. A <em>refresh</em> compares the
  * uploads with the current leaderships, and stops and starts uploads to match. Thread-safe.
  */
 final class UploadRegistry {
@@ -51,14 +52,17 @@ final class UploadRegistry {
     private final PinReporter pins;
     private final boolean reportsPins;
     private final WatermarkCap cap;
+    private final CopyScheduler copies;
+    /** Counts the events that need a refresh, but that neither the broker nor the cap counts. */
+    private final AtomicLong events = new AtomicLong();
 
     // The results of the last refresh, which other threads read without the lock.
-    private volatile List<PartitionBackup> current = List.of();
-    private volatile Map<LeaderPartition, PartitionBackup> byLeader = Map.of();
+    private volatile List<LogUpload> current = List.of();
+    private volatile Map<LeaderPartition, LogUpload> byLeader = Map.of();
     private volatile Map<String, String> ineligibleTopics = Map.of();
 
     // The remaining fields are guarded by this object's lock.
-    private final Map<TopicIdPartition, PartitionBackup> uploads = new HashMap<>();
+    private final Map<TopicIdPartition, LogUpload> uploads = new HashMap<>();
     private TopicSelection selection;
     private boolean isStopped;
     /** The {@link #version} at the start of the last complete refresh. */
@@ -81,7 +85,7 @@ final class UploadRegistry {
     /** What one refresh has found so far. */
     private static final class Findings {
         final Set<TopicIdPartition> uploaded = new HashSet<>();
-        /** The reason for each selected topic that cannot be uploaded. */
+        /** The reason for each selected topic that cannot be uploaded, or not synchronously. */
         final Map<String, String> ineligibleTopics = new HashMap<>();
         String lastFailure;
     }
@@ -92,7 +96,8 @@ final class UploadRegistry {
      * @param reportsPins is false for a third-party storage manager, which has no daemon that takes the reports
      */
     UploadRegistry(Broker broker, TopicSelection selection, DirtyPartitions dirtyPartitions, DirtyPartitions dirtySyncPartitions,
-            UploadPositions stoppedUploads, CheckpointVerifier verifier, PinReporter pins, boolean reportsPins, WatermarkCap cap) {
+            UploadPositions stoppedUploads, CheckpointVerifier verifier, PinReporter pins, boolean reportsPins, WatermarkCap cap,
+            CopyScheduler copies) {
         this.broker = broker;
         this.selection = selection;
         this.dirtyPartitions = dirtyPartitions;
@@ -102,19 +107,25 @@ final class UploadRegistry {
         this.pins = pins;
         this.reportsPins = reportsPins;
         this.cap = cap;
+        this.copies = copies;
+    }
+
+    /** Returns the uploads under their topics' own ids, as of the last refresh. A copy is never resumed. */
+    Stream<PartitionBackup> resumable() {
+        return current.stream().filter(PartitionBackup.class::isInstance).map(PartitionBackup.class::cast);
     }
 
     /** Returns the uploads as of the last refresh, in no particular order. */
-    List<PartitionBackup> current() {
+    List<LogUpload> current() {
         return current;
     }
 
     /** Returns the same uploads by their partitions. The result is the same object until an upload starts or stops. */
-    Map<LeaderPartition, PartitionBackup> byLeader() {
+    Map<LeaderPartition, LogUpload> byLeader() {
         return byLeader;
     }
 
-    /** Returns the selected topics that cannot be uploaded, with the reasons. */
+    /** Returns the selected topics that cannot be uploaded, or not synchronously, with the reasons. */
     Map<String, String> ineligibleTopics() {
         return ineligibleTopics;
     }
@@ -125,6 +136,12 @@ final class UploadRegistry {
         seenVersion = STALE;
     }
 
+    /** Makes the next scan refresh. It does not block. */
+    void requestRefresh() {
+        events.incrementAndGet();
+        dirtyPartitions.wake();
+    }
+
     /** Uploads the offsets again that the buckets have lost. A request replaces the previous one, and its repetitions have no effect. */
     synchronized void reupload(ReuploadRequest request) {
         if (request.getId() == reuploadId) {
@@ -132,11 +149,11 @@ final class UploadRegistry {
         }
         reuploadId = request.getId();
         isReuploadInterrupted = false;
-        Map<PartitionKey, PartitionBackup> byKey = new HashMap<>();
-        uploads.forEach((id, upload) -> byKey.put(new PartitionKey(ProtoMapping.bytes(id.topicId()), id.partition()), upload));
-        uploads.values().forEach(PartitionBackup::stopReuploads);
+        Map<PartitionKey, LogUpload> byKey = new HashMap<>();
+        uploads.forEach((id, upload) -> byKey.put(new PartitionKey(ProtoMapping.bytes(upload.storedAs().topicId()), id.partition()), upload));
+        resumable().forEach(PartitionBackup::stopReuploads);
         for (MissingRange range : request.getRangesList()) {
-            PartitionBackup upload = byKey.get(new PartitionKey(range.getTopicId(), range.getPartition()));
+            LogUpload upload = byKey.get(new PartitionKey(range.getTopicId(), range.getPartition()));
             if (upload == null) {
                 isReuploadInterrupted = true;
             } else {
@@ -152,7 +169,7 @@ final class UploadRegistry {
             return;
         }
         synchronized (this) {
-            boolean isPending = uploads.values().stream().anyMatch(PartitionBackup::isReuploading);
+            boolean isPending = uploads.values().stream().anyMatch(LogUpload::isReuploading);
             report.setReuploadId(reuploadId).setReuploadPending(isPending).setReuploadInterrupted(isReuploadInterrupted);
         }
     }
@@ -173,7 +190,7 @@ final class UploadRegistry {
 
     /** Returns a number that increases whenever the uploads may have to change. */
     private long version() {
-        return broker.leadershipVersion() + cap.missingUploads();
+        return broker.leadershipVersion() + cap.missingUploads() + events.get();
     }
 
     /** Starts and stops uploads to match the current leadership and topic selection. */
@@ -219,41 +236,64 @@ final class UploadRegistry {
         // The cap learns of a new selection first, so the registry asks it.
         boolean isSynchronous = cap.selects(leader.id().topic());
         boolean isSelected = isSynchronous || selection.matches(leader.id().topic());
-        if (!isSelected || !isEligible(leader, findings)) {
+        if (!isSelected) {
             return;
         }
-        PartitionBackup existing = uploads.get(leader.id());
-        if (existing != null) {
-            if (existing.isSynchronous() == isSynchronous && canContinue(existing, leader)) {
-                findings.uploaded.add(leader.id());
-                return;
-            }
-            stopAndSavePosition(existing);
-        }
-        if (begin(leader, isSynchronous)) {
+        LogUpload existing = uploads.get(leader.id());
+        boolean isCompacted = leader.isCompacted();
+        boolean wasCompacted = existing != null && existing.leader().equals(leader) && existing.hasCleanedBatches();
+        noteEligibility(leader, isCompacted, isSynchronous, findings);
+        if (copies.mayCopy() && (isCompacted || (wasCompacted && !isSynchronous))) {
+            keepCopying(leader, existing, isCompacted);
+            findings.uploaded.add(leader.id());
+        } else if (!isCompacted && keepUploading(leader, existing, isSynchronous)) {
             findings.uploaded.add(leader.id());
         }
     }
 
-    /** Whether a selected partition can be backed up. It records and logs an ineligible topic. */
-    private boolean isEligible(LeaderPartition leader, Findings findings) {
-        String topic = leader.id().topic();
-        Optional<String> ineligibility = TopicSelection.ineligibilityReason(leader.isCompacted());
-        if (ineligibility.isEmpty()) {
-            loggedIneligible.remove(leader.id().topicId());
+    /** @param existing may be null */
+    private void keepCopying(LeaderPartition leader, LogUpload existing, boolean isCompacted) {
+        if (existing instanceof CopySeries series && !series.isStopped() && series.leader().equals(leader)) {
+            if (isCompacted) {
+                series.markCompacted();
+            }
+            return;
+        }
+        if (existing != null) {
+            stopAndSavePosition(existing);
+        }
+        pins.markUploaded(broker, leader, cap.selects(leader.id().topic()));
+        uploads.put(leader.id(), new CopySeries(leader, copies, System.nanoTime()));
+    }
+
+    /** Returns false after a leader change. The existing upload may be null. */
+    private boolean keepUploading(LeaderPartition leader, LogUpload existing, boolean isSynchronous) {
+        if (existing instanceof PartitionBackup upload && upload.isSynchronous() == isSynchronous && canContinue(upload, leader)) {
             return true;
         }
-        String reason = ineligibility.get();
-        findings.ineligibleTopics.put(topic, reason);
-        if (loggedIneligible.add(leader.id().topicId())) { // Each topic is logged once, even across leader changes.
-            LOG.warn("Topic {} is not backed up: {}", topic, reason);
+        if (existing != null) {
+            stopAndSavePosition(existing);
         }
-        return false;
+        return begin(leader, isSynchronous);
+    }
+
+    /** Records and logs a selected topic that does not get the backup that its list asks for. */
+    private void noteEligibility(LeaderPartition leader, boolean isCompacted, boolean isSynchronous, Findings findings) {
+        if (!isCompacted || (copies.mayCopy() && !isSynchronous)) {
+            loggedIneligible.remove(leader.id().topicId());
+            return;
+        }
+        String reason = copies.mayCopy() ? "it is compacted, so no ack waits for its backup"
+                : "it is compacted, and only a daemon of the agent's version can back that up";
+        findings.ineligibleTopics.put(leader.id().topic(), reason);
+        if (loggedIneligible.add(leader.id().topicId())) { // Each topic is logged once, even across leader changes.
+            LOG.warn("Topic {} is not backed up{}: {}", leader.id().topic(), copies.mayCopy() ? " synchronously" : "", reason);
+        }
     }
 
     /** Whether a running upload still matches the partition, and the backup has the records below its start. */
     private boolean canContinue(PartitionBackup upload, LeaderPartition leader) {
-        if (upload.isStopped() || !upload.leader().equals(leader)) {
+        if (upload.isStopped() || upload.hasCleanedBatches() || !upload.leader().equals(leader)) {
             return false;
         }
         return upload.resumedFrom() == null || !upload.resumedFrom().isInvalid();
@@ -296,7 +336,8 @@ final class UploadRegistry {
         UploadCursor tail = isSynchronous
                 ? new UploadCursor(leader, epochHistory, dirtySyncPartitions, highWatermark)
                 : new UploadCursor(leader, epochHistory, dirtyPartitions, Math.max(highWatermark, startOffset));
-        PartitionBackup upload = new PartitionBackup(backlog, tail, resumePoint, startOfUploads, isSynchronous);
+        Runnable onCleaned = copies.mayCopy() && !isSynchronous ? this::requestRefresh : null;
+        PartitionBackup upload = new PartitionBackup(backlog, tail, resumePoint, startOfUploads, isSynchronous, onCleaned);
         try {
             if (isSynchronous) {
                 cap.follow(tail);
@@ -311,7 +352,7 @@ final class UploadRegistry {
     }
 
     /** Schedules a scan of a partition with unread records, in case the notification of an append was missed. */
-    private static void rescanIfUnread(PartitionBackup upload) {
+    private static void rescanIfUnread(LogUpload upload) {
         upload.cursors().stream().filter(UploadCursor::hasUnread).forEach(cursor -> {
             upload.markBusy();
             cursor.markDirty();
@@ -320,7 +361,7 @@ final class UploadRegistry {
 
     /** Verifies in the order of the uploads, so that the daemon can search each archived window once for all of its sections. */
     private void verifyResumePoints() {
-        current.stream()
+        resumable()
                 .filter(upload -> upload.resumedFrom() != null && !upload.resumedFrom().isValid())
                 .sorted(Comparator.comparingLong(upload -> upload.resumedFrom().position().section().eventTimestampMs()))
                 .forEach(upload -> verifier.check(upload.leader(), upload.resumedFrom()));
@@ -334,17 +375,17 @@ final class UploadRegistry {
             }
         });
         uploads.keySet().retainAll(kept);
-        List<PartitionBackup> remaining = List.copyOf(uploads.values());
+        List<LogUpload> remaining = List.copyOf(uploads.values());
         if (!remaining.equals(current)) {
-            byLeader = remaining.stream().collect(Collectors.toMap(PartitionBackup::leader, upload -> upload));
+            byLeader = remaining.stream().collect(Collectors.toMap(LogUpload::leader, upload -> upload));
             current = remaining;
         }
     }
 
-    private void stopAndSavePosition(PartitionBackup upload) {
+    private void stopAndSavePosition(LogUpload upload) {
         isReuploadInterrupted |= upload.isReuploading();
         upload.stop();
-        UploadPosition position = upload.position();
+        UploadPosition position = upload instanceof PartitionBackup resumable ? resumable.position() : null;
         if (position != null) {
             stoppedUploads.put(position);
         }

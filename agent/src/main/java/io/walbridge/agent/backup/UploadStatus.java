@@ -19,12 +19,12 @@ record UploadStatus(UploadRegistry registry, List<UploadEngine> engines) {
     static final long NOT_UPLOADED = -1;
 
     /** Returns the uploads, except those whose leadership was lost since the last refresh. */
-    Stream<PartitionBackup> active() {
+    Stream<LogUpload> active() {
         return registry.current().stream().filter(upload -> upload.leader().isStillLeader());
     }
 
     /** Returns the active uploads that have something left to do. It is cheap for all others. */
-    private Stream<PartitionBackup> behind() {
+    private Stream<LogUpload> behind() {
         return registry.current().stream().filter(upload -> !upload.isCaughtUp() && upload.leader().isStillLeader());
     }
 
@@ -37,7 +37,7 @@ record UploadStatus(UploadRegistry registry, List<UploadEngine> engines) {
     }
 
     long lagRecords() {
-        return behind().mapToLong(PartitionBackup::lag).sum();
+        return behind().mapToLong(LogUpload::lag).sum();
     }
 
     /** Returns the highest lag of any partition's new records. Each call is also a sample for the later ones. */
@@ -50,18 +50,18 @@ record UploadStatus(UploadRegistry registry, List<UploadEngine> engines) {
     }
 
     Map<String, Long> storedStarts() {
-        return active().collect(Collectors.toMap(UploadStatus::name, PartitionBackup::storedStart));
+        return active().collect(Collectors.toMap(UploadStatus::name, LogUpload::storedStart));
     }
 
     Map<String, Long> storedEnds() {
-        return active().collect(Collectors.toMap(UploadStatus::name, PartitionBackup::storedEnd));
+        return active().collect(Collectors.toMap(UploadStatus::name, LogUpload::storedEnd));
     }
 
     long storedEnd(String topic, int partition) {
         TopicPartition name = new TopicPartition(topic, partition);
         return active()
                 .filter(upload -> upload.leader().id().topicPartition().equals(name))
-                .mapToLong(PartitionBackup::storedEnd)
+                .mapToLong(LogUpload::storedEnd)
                 .findAny()
                 .orElse(NOT_UPLOADED);
     }
@@ -93,7 +93,7 @@ record UploadStatus(UploadRegistry registry, List<UploadEngine> engines) {
         return registry.ineligibleTopics();
     }
 
-    private static String name(PartitionBackup upload) {
+    private static String name(LogUpload upload) {
         return upload.leader().id().topicPartition().toString();
     }
 }

@@ -10,11 +10,16 @@ import org.apache.kafka.common.config.AbstractConfig;
 import org.apache.kafka.common.config.TopicConfig;
 import org.apache.kafka.common.errors.NotLeaderOrFollowerException;
 
+import java.io.File;
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.nio.channels.FileChannel;
+import java.nio.file.NoSuchFileException;
+import java.util.Iterator;
 import java.util.List;
 import java.util.NavigableMap;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.TreeMap;
 import java.util.concurrent.locks.Lock;
 
@@ -218,6 +223,45 @@ public final class KafkaLeaderPartition implements LeaderPartition {
             readEnd = new ReadEnd(records, startPosition, segment, endPosition, endOffset);
         }
         return bytes;
+    }
+
+    /** The cleaner gives a new segment the name of the old one, so the file is the segment's only if Kafka still lists that afterwards. */
+    @Override
+    public Optional<SegmentFile> openSegment(long offset) throws IOException {
+        Object segment = segmentOf(offset);
+        if (segment == null) {
+            return Optional.empty();
+        }
+        Object records = HookCallException.call(() -> (Object) hooks.recordsOfSegment.invokeExact(segment));
+        File file = HookCallException.call(() -> (File) (Object) hooks.fileOfRecords.invokeExact(records));
+        long baseOffset = HookCallException.call(() -> (long) hooks.baseOffsetOfSegment.invokeExact(segment));
+        int size = HookCallException.call(() -> (int) hooks.sizeInBytes.invokeExact(records));
+        SegmentFile opened = null;
+        boolean isListed = false;
+        try {
+            opened = new SegmentFile(FileChannel.open(file.toPath()), baseOffset, size, logEndOffset());
+            isListed = segmentOf(offset) == segment;
+        } catch (NoSuchFileException e) {
+            return Optional.empty();
+        } finally {
+            if (opened != null && !isListed) {
+                opened.channel().close();
+            }
+        }
+        return isListed ? Optional.of(opened) : Optional.empty();
+    }
+
+    /** Returns the LogSegment with the highest base offset up to an offset, or null. */
+    private Object segmentOf(long offset) {
+        return HookCallException.call(() -> lookUp(() -> {
+            Iterator<?> segments = hooks.toJava((Object) hooks.logSegments.invokeExact(log, offset, offset + 1)).iterator();
+            return segments.hasNext() ? segments.next() : null;
+        }));
+    }
+
+    @Override
+    public long sizeInBytes() {
+        return HookCallException.call(() -> (long) hooks.logSize.invokeExact(log));
     }
 
     /**

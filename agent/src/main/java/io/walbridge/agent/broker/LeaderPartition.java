@@ -7,6 +7,7 @@ import org.apache.kafka.common.Uuid;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.NavigableMap;
+import java.util.Optional;
 
 /**
  * A partition that this broker leads, bound to one leader epoch and one log. Two instances are equal if they have the same
@@ -14,7 +15,7 @@ import java.util.NavigableMap;
  *
  * <p>A thread that reads or modifies the log must never be interrupted: that would close the segment's file channel.
  */
-public interface LeaderPartition {
+public interface LeaderPartition extends LogSource {
     TopicIdPartition id();
 
     int leaderEpoch();
@@ -58,7 +59,19 @@ public interface LeaderPartition {
      * @throws org.apache.kafka.common.errors.NotLeaderOrFollowerException if the offset needs a lookup, but the leadership has
      *     ended, or the log has been deleted or has moved to another log directory
      */
+    @Override
     ByteBuffer read(long offset, int maxBytes) throws IOException;
+
+    /**
+     * Opens the file of the segment that has an offset below the log end. The caller must close it. The result is empty if Kafka has
+     * replaced or deleted that segment meanwhile.
+     *
+     * @throws org.apache.kafka.common.errors.NotLeaderOrFollowerException as {@link #read} does
+     */
+    Optional<SegmentFile> openSegment(long offset) throws IOException;
+
+    /** Returns the size of all segments on this broker's disk. */
+    long sizeInBytes();
 
     /** Lets the delayed fetches of the partition complete, on this thread. */
     void completeDelayedRequests();

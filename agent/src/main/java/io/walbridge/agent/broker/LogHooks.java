@@ -15,6 +15,7 @@ import io.walbridge.agent.hook.HookMismatchException;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.metrics.Metrics;
 
+import java.io.File;
 import java.lang.invoke.MethodHandle;
 import java.lang.reflect.Method;
 import java.nio.ByteBuffer;
@@ -91,6 +92,14 @@ public final class LogHooks extends PartitionHooks {
     public final Class<?> fileRecords = type(READ_RECORDS_INTO.owner());
     public final MethodHandle sizeInBytes = method(fileRecords, "sizeInBytes", int.class);
     public final MethodHandle readInto = method(READ_RECORDS_INTO, void.class, ByteBuffer.class, int.class);
+
+    // The files of a log's segments. Kafka returns a Scala collection of them up to 4.0, and a Java list since.
+    private final Class<?> logSegment = type("org.apache.kafka.storage.internals.log.LogSegment");
+    final MethodHandle logSize = method(unifiedLog, "size", long.class);
+    final MethodHandle logSegments = method(unifiedLog, "logSegments", Object.class, long.class, long.class);
+    final MethodHandle baseOffsetOfSegment = method(logSegment, "baseOffset", long.class);
+    final MethodHandle recordsOfSegment = method(logSegment, "log", fileRecords);
+    final MethodHandle fileOfRecords = method(fileRecords, "file", File.class);
 
     // The records in some batches.
     private final Class<?> recordBatch = recordType("RecordBatch");

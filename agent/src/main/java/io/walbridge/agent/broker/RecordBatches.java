@@ -5,7 +5,10 @@ import org.apache.kafka.common.errors.CorruptRecordException;
 
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.List;
+import java.util.Map;
+import java.util.NavigableMap;
 import java.util.zip.CRC32;
 import java.util.zip.CRC32C;
 
@@ -34,7 +37,11 @@ public final class RecordBatches {
     private static final int OLD_FORMAT_CRC = 12;
 
     /** The size of the base offset and the length field, which the length does not include. */
-    private static final int LOG_OVERHEAD = 12;
+    public static final int LOG_OVERHEAD = 12;
+    /** The size of an empty message of format v0. No batch or message is smaller. */
+    public static final int MIN_ENTRY_SIZE = 26;
+    /** The attribute with which the cleaner marks a batch whose tombstones or marker it will remove. */
+    private static final int DELETE_HORIZON_FLAG = 1 << 6;
     /** The only batch format that has the header above. */
     private static final byte MAGIC_V2 = 2;
 
@@ -169,6 +176,47 @@ public final class RecordBatches {
     /** Returns the number of records in a result of {@link #first}. */
     public static int recordCount(ByteBuffer batch) {
         return batch.getInt(RECORD_COUNT);
+    }
+
+    /** Whether Kafka's cleaner has changed a result of {@link #first}. */
+    public static boolean isCleaned(ByteBuffer batch) {
+        return recordCount(batch) <= batch.getInt(LAST_OFFSET_DELTA) || (batch.getShort(ATTRIBUTES) & DELETE_HORIZON_FLAG) != 0;
+    }
+
+    /** Whether an entry of a segment file, which has at least MIN_ENTRY_SIZE bytes, is a batch and not a message in an old format. */
+    public static boolean isV2(ByteBuffer entry) {
+        return entry.get(MAGIC) == MAGIC_V2 && entry.remaining() >= HEADER_SIZE;
+    }
+
+    /** Returns the last offset of such an entry. */
+    public static long lastOffsetOfEntry(ByteBuffer entry) {
+        return entry.getLong(BASE_OFFSET) + (isV2(entry) ? entry.getInt(LAST_OFFSET_DELTA) : 0);
+    }
+
+    /** Returns a batch without records, timestamps or a producer, as the cleaner also leaves them. */
+    public static byte[] empty(long baseOffset, long lastOffset, int leaderEpoch) {
+        ByteBuffer batch = ByteBuffer.allocate(HEADER_SIZE);
+        Arrays.fill(batch.array(), (byte) -1);
+        batch.putLong(BASE_OFFSET, baseOffset)
+                .putInt(LENGTH, HEADER_SIZE - LOG_OVERHEAD)
+                .putInt(LEADER_EPOCH, leaderEpoch)
+                .put(MAGIC, MAGIC_V2)
+                .putShort(ATTRIBUTES, (short) 0)
+                .putInt(LAST_OFFSET_DELTA, Math.toIntExact(lastOffset - baseOffset))
+                .putInt(RECORD_COUNT, 0);
+        CRC32C crc = new CRC32C();
+        crc.update(batch.array(), ATTRIBUTES, HEADER_SIZE - ATTRIBUTES);
+        return batch.putInt(CRC, (int) crc.getValue()).array();
+    }
+
+    /** Returns the leader epoch of an offset, or 0 if the offset precedes the history. */
+    public static int epochOf(long offset, NavigableMap<Integer, Long> history) {
+        for (Map.Entry<Integer, Long> epoch : history.descendingMap().entrySet()) {
+            if (epoch.getValue() <= offset) {
+                return epoch.getKey();
+            }
+        }
+        return 0;
     }
 
     /**

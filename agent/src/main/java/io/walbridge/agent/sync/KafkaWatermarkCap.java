@@ -2,7 +2,6 @@
 package io.walbridge.agent.sync;
 
 import io.walbridge.agent.backup.BackupConfig;
-import io.walbridge.agent.backup.TopicSelection;
 import io.walbridge.agent.backup.WatermarkCap;
 import io.walbridge.agent.broker.Broker;
 import io.walbridge.agent.broker.BrokerState;
@@ -180,9 +179,9 @@ public final class KafkaWatermarkCap extends DynamicSettings implements Watermar
         return (long) hooks.messageOffset.invokeExact(highWatermark);
     }
 
+    /** No ack waits for a compacted topic, because a new leader's tail is of no use until its copy is complete. */
     private boolean isEligible(Object log) {
-        boolean isCompacted = configOf(log).getList(TopicConfig.CLEANUP_POLICY_CONFIG).contains(TopicConfig.CLEANUP_POLICY_COMPACT);
-        return TopicSelection.ineligibilityReason(isCompacted).isEmpty();
+        return !configOf(log).getList(TopicConfig.CLEANUP_POLICY_CONFIG).contains(TopicConfig.CLEANUP_POLICY_COMPACT);
     }
 
     private AbstractConfig configOf(Object log) {

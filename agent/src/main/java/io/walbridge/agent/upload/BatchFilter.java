@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.upload;
 
-import io.walbridge.agent.broker.LeaderPartition;
+import io.walbridge.agent.broker.LogSource;
 import io.walbridge.agent.broker.RecordBatches;
 import io.walbridge.proto.frame.v1.SkipCause;
 import io.walbridge.proto.frame.v1.SkippedRange;
@@ -25,19 +25,25 @@ public final class BatchFilter {
 
     private static final long UNREADABLE = Long.MAX_VALUE;
 
-    private final LeaderPartition leader;
+    private final LogSource source;
     private final NavigableMap<Integer, Long> epochHistory;
     private volatile boolean isStrict;
+    private volatile boolean requiresOriginals;
 
-    BatchFilter(LeaderPartition leader, NavigableMap<Integer, Long> epochHistory) {
-        this.leader = leader;
+    BatchFilter(LogSource source, NavigableMap<Integer, Long> epochHistory) {
+        this.source = source;
         this.epochHistory = epochHistory;
     }
 
-    /** Like {@link LeaderPartition#read}, but returns no bytes if Kafka finds its log corrupt. */
+    /** Makes the filter also keep out the batches that Kafka's cleaner has changed, and the gaps between batches. */
+    void requireOriginals() {
+        requiresOriginals = true;
+    }
+
+    /** Like {@link LogSource#read}, but returns no bytes if Kafka finds its log corrupt. */
     ByteBuffer read(long offset, int maxBytes) throws IOException {
         try {
-            return leader.read(offset, maxBytes);
+            return source.read(offset, maxBytes);
         } catch (CorruptRecordException e) {
             return ByteBuffer.allocate(0);
         }
@@ -54,11 +60,11 @@ public final class BatchFilter {
         ByteBuffer rest = bytes.slice();
         long nextOffset = -1;
         for (ByteBuffer batch = firstBatch(rest); batch != null; batch = firstBatch(rest)) {
-            if (isStrict) {
+            if (isStrict || requiresOriginals) {
                 RecordBatches.Header header = RecordBatches.header(batch);
                 // No checksum covers a base offset. After a jump, a new read lets Kafka's index decide which batch is next.
                 boolean isConsecutive = nextOffset < 0 || header.baseOffset() == nextOffset;
-                if (!isConsecutive || header.size() > MAX_BATCH_BYTES || isCorrupt(batch)) {
+                if (!isConsecutive || isUnwanted(batch) || (isStrict && (header.size() > MAX_BATCH_BYTES || isCorrupt(batch)))) {
                     break;
                 }
                 nextOffset = header.lastOffset() + 1;
@@ -85,16 +91,19 @@ public final class BatchFilter {
             boolean isGap = firstInBytes != UNREADABLE && readable == Math.min(end, firstInBytes);
             return readable == from ? null : range(from, readable, isGap ? SkipCause.SKIP_CAUSE_NOT_IN_LOG : SkipCause.SKIP_CAUSE_CORRUPT);
         }
-        if (!isStrict) {
+        ByteBuffer batch = firstBatch(bytes);
+        if (!isStrict && !isUnwanted(batch)) {
             return null;
         }
-        ByteBuffer batch = firstBatch(bytes);
         RecordBatches.Header header = RecordBatches.header(batch);
         if (isCorrupt(batch)) {
             // The header has the number of offsets twice, and either may be the damaged field.
             long offsets = Math.min(header.lastOffsetDelta() + 1L, RecordBatches.recordCount(batch));
             long batchEnd = Math.max(from + 1, header.baseOffset() + offsets);
             return range(from, Math.min(end, batchEnd), SkipCause.SKIP_CAUSE_CORRUPT);
+        }
+        if (isUnwanted(batch)) {
+            return range(from, header.lastOffset() + 1, SkipCause.SKIP_CAUSE_NOT_IN_LOG);
         }
         return header.size() > MAX_BATCH_BYTES ? range(from, header.lastOffset() + 1, SkipCause.SKIP_CAUSE_TOO_LARGE) : null;
     }
@@ -148,6 +157,10 @@ public final class BatchFilter {
         } catch (CorruptRecordException e) {
             return null;
         }
+    }
+
+    private boolean isUnwanted(ByteBuffer batch) {
+        return requiresOriginals && RecordBatches.isCleaned(batch);
     }
 
     private boolean isCorrupt(ByteBuffer batch) {

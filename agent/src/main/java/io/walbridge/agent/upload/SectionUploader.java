@@ -148,7 +148,7 @@ public final class SectionUploader {
     private RemoteWalLogSegmentMetadata describe(PendingSection section, long nowMs, Uuid sectionId) {
         LeaderPartition leader = section.partition().leader();
         RecordBatches.Run batches = section.batches();
-        RemoteLogSegmentId id = new RemoteLogSegmentId(leader.id(), sectionId);
+        RemoteLogSegmentId id = new RemoteLogSegmentId(section.partition().storedAs(), sectionId);
         return RemoteWalLogSegmentMetadata.builder(id, batches.baseOffset(), batches.lastOffset())
                 .leaderEpochs(leader.leaderEpoch(), epochHistory(section))
                 .maxTimestampMs(batches.maxTimestamp())

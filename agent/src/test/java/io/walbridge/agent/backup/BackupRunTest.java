@@ -11,6 +11,7 @@ import io.walbridge.agent.broker.FakeBroker.FakePartition;
 import io.walbridge.agent.upload.PoolConfig;
 import io.walbridge.proto.v1.AgentReport;
 import io.walbridge.proto.v1.RejectedSection;
+import io.walbridge.proto.v1.ReportAgentResponse;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
@@ -49,6 +50,7 @@ class BackupRunTest extends UploadTest {
         storage.down = true;
         append(partition, random, 3);
         start();
+        manager.follow(ReportAgentResponse.getDefaultInstance()); // This daemon accepts no copies.
         await(() -> status.partitions() == 1 && !status.ineligibleTopics().isEmpty());
         AgentReport report = manager.report().build();
         assertEquals(1, report.getPartitions());
@@ -101,14 +103,11 @@ class BackupRunTest extends UploadTest {
     void uploadsOnlySelectedLeaderPartitions() {
         FakePartition other = broker.create("other", 0);
         other.lead(1);
-        FakePartition compacted = broker.create("t-compacted", 0);
-        compacted.compact();
-        compacted.lead(1);
         FakePartition followed = broker.create("t", 1);
         followed.follow(1);
         FakePartition leader = broker.create("t", 0);
         leader.lead(1);
-        for (FakePartition partition : List.of(other, compacted, followed, leader)) {
+        for (FakePartition partition : List.of(other, followed, leader)) {
             append(partition, random, 5);
         }
         start();
@@ -306,6 +305,7 @@ class BackupRunTest extends UploadTest {
         compacted.lead(1);
         lead(1);
         start();
+        manager.follow(ReportAgentResponse.getDefaultInstance()); // This daemon accepts no copies.
         await(() -> status.partitions() == 1 && !status.ineligibleTopics().isEmpty());
         assertEquals(Set.of("t-compacted"), status.ineligibleTopics().keySet());
         assertTrue(status.ineligibleTopics().get("t-compacted").contains("compacted"));

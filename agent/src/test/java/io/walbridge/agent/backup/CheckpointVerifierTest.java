@@ -28,6 +28,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Random;
 import java.util.TreeMap;
+import java.util.concurrent.atomic.AtomicLong;
 import java.util.regex.Pattern;
 
 class CheckpointVerifierTest {
@@ -117,9 +118,10 @@ class CheckpointVerifierTest {
         known.put(end(partition.id(), 1, 10));
         verifier.add(end(partition.id(), 1, 5));
         UploadRegistry partitions = new UploadRegistry(broker, new TopicSelection(List.of(Pattern.compile("t"))),
-                new DirtyPartitions(), new DirtyPartitions(), known, verifier, new PinReporter(), /* reportsPins= */ true, WatermarkCap.NONE);
+                new DirtyPartitions(), new DirtyPartitions(), known, verifier, new PinReporter(), /* reportsPins= */ true, WatermarkCap.NONE,
+                new CopyScheduler(broker, new DirtyPartitions(), new AtomicLong(), false, null));
         partitions.refresh();
-        assertEquals(known.all(), partitions.current().stream().map(PartitionBackup::position).toList());
+        assertEquals(known.all(), partitions.resumable().map(PartitionBackup::position).toList());
         assertEquals(0, storage.fetches.get());
     }
 

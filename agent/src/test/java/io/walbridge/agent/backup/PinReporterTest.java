@@ -25,7 +25,7 @@ import java.util.stream.IntStream;
 
 /** A restore learns from the pins whether a log is complete. */
 class PinReporterTest extends UploadTest {
-    static final PinReporter.Backup ALL_TOPICS = new PinReporter.Backup(topic -> true, topic -> false, Map.of(), null);
+    static final PinReporter.Backup ALL_TOPICS = new PinReporter.Backup(topic -> true, topic -> false, Map.of(), null, true);
 
     @Test
     void theFirstPartitionOfASelectedTopicHasItsSettings() {
@@ -272,7 +272,7 @@ class PinReporterTest extends UploadTest {
         start();
         await(() -> status.partitions() == 1);
         PinReporter reporter = new PinReporter();
-        var backup = new PinReporter.Backup(topic -> true, topic -> false, status.registry().byLeader(), null);
+        var backup = new PinReporter.Backup(topic -> true, topic -> false, status.registry().byLeader(), null, true);
         assertFalse(next(reporter, backup).getRetentionPins().getPartitions(0).hasWholeFromOffset());
         storage.down = false;
         awaitUploaded(partition);

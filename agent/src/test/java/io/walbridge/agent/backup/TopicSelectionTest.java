@@ -1,14 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.backup;
 
-import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import org.junit.jupiter.api.Test;
 
 import java.util.List;
-import java.util.Optional;
 import java.util.regex.Pattern;
 
 class TopicSelectionTest {
@@ -31,11 +29,5 @@ class TopicSelectionTest {
     @Test
     void selectsNoInternalTopic() {
         assertFalse(new TopicSelection(List.of(Pattern.compile(".*"))).matches("__consumer_offsets"));
-    }
-
-    @Test
-    void compactedTopicsAreIneligible() {
-        assertEquals(Optional.empty(), TopicSelection.ineligibilityReason(false));
-        assertTrue(TopicSelection.ineligibilityReason(true).orElseThrow().contains("compacted"));
     }
 }

@@ -6,16 +6,24 @@ import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.errors.OffsetOutOfRangeException;
 
 import java.io.ByteArrayOutputStream;
+import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.nio.channels.FileChannel;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
 import java.nio.file.Path;
+import java.nio.file.StandardOpenOption;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.NavigableMap;
+import java.util.NavigableSet;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.Random;
 import java.util.Set;
 import java.util.TreeMap;
+import java.util.TreeSet;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicLong;
@@ -23,6 +31,7 @@ import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
 import java.util.function.LongUnaryOperator;
 import java.util.function.Supplier;
+import java.util.function.UnaryOperator;
 import java.util.stream.Collectors;
 
 /** An in-memory broker with appends, leader elections, truncation and retention. */
@@ -206,7 +215,13 @@ public final class FakeBroker implements Broker {
         /** Runs before each read of the log, without the partition's lock. */
         public volatile Runnable beforeRead = () -> {};
         public volatile LongUnaryOperator startOfAbortedTransactions = offset -> offset;
-        private Runnable onAppend;
+        /** Runs before and after each opening of a segment file, without the partition's lock. */
+        public volatile Runnable aroundOpen = () -> {};
+        /** The size that each opened file claims to have, or 0 for its real one. */
+        public volatile int claimedFileSize;
+        public final List<SegmentFile> openedFiles = new CopyOnWriteArrayList<>();
+        private final NavigableSet<Long> segmentBases = new TreeSet<>(Set.of(0L));
+        private final List<Runnable> onAppend = new CopyOnWriteArrayList<>();
 
         private FakePartition(TopicIdPartition id, Runnable leadershipChanged) {
             this.id = id;
@@ -228,6 +243,42 @@ public final class FakeBroker implements Broker {
 
         public synchronized void compact() {
             compacted = true;
+        }
+
+        public synchronized void stopCompacting() {
+            compacted = false;
+        }
+
+        public synchronized void roll() {
+            segmentBases.add(end());
+        }
+
+        /** Appends a batch of one record, whose payload is a text. */
+        public synchronized void appendText(String text) {
+            append(new Batch(end(), end(), leaderEpoch, Batches.batch(end(), 1, leaderEpoch, 0, text.getBytes(StandardCharsets.UTF_8))));
+        }
+
+        /** Merges all segments but the active one, like a pass of the cleaner. The filter returns null for a batch that it removes. */
+        public synchronized void clean(UnaryOperator<Batch> filter) {
+            long activeBase = segmentBases.last();
+            log.replaceAll(batch -> batch.lastOffset() < activeBase ? filter.apply(batch) : batch);
+            log.removeIf(Objects::isNull);
+            segmentBases.removeIf(base -> base > 0 && base < activeBase);
+        }
+
+        private synchronized SegmentFile open(long offset) throws IOException {
+            long base = segmentBases.floor(offset);
+            long end = Objects.requireNonNullElse(segmentBases.higher(offset), Long.MAX_VALUE);
+            Path path = Files.createTempFile("segment", ".log");
+            FileChannel channel = FileChannel.open(path, StandardOpenOption.READ, StandardOpenOption.WRITE, StandardOpenOption.DELETE_ON_CLOSE);
+            for (Batch batch : log) {
+                if (batch.baseOffset() >= base && batch.baseOffset() < end) {
+                    channel.write(ByteBuffer.wrap(batch.bytes()));
+                }
+            }
+            SegmentFile file = new SegmentFile(channel, base, claimedFileSize > 0 ? claimedFileSize : (int) channel.size(), end());
+            openedFiles.add(file);
+            return file;
         }
 
         public synchronized void replicate() {
@@ -252,7 +303,7 @@ public final class FakeBroker implements Broker {
         }
 
         public synchronized boolean hasListener() {
-            return onAppend != null;
+            return !onAppend.isEmpty();
         }
 
         /** Appends a batch in the current epoch, as leader or follower. */
@@ -283,8 +334,8 @@ public final class FakeBroker implements Broker {
             if (!holdsHighWatermark) {
                 highWatermark = end();
             }
-            if (leader && onAppend != null) {
-                onAppend.run();
+            if (leader) {
+                onAppend.forEach(Runnable::run);
             }
         }
 
@@ -310,7 +361,7 @@ public final class FakeBroker implements Broker {
         }
 
         public synchronized long end() {
-            return log.isEmpty() ? logStart : Math.max(logStart, last().lastOffset() + 1);
+            return Math.max(segmentBases.last(), log.isEmpty() ? logStart : Math.max(logStart, last().lastOffset() + 1));
         }
 
         public synchronized List<Batch> batches() {
@@ -421,6 +472,19 @@ public final class FakeBroker implements Broker {
         }
 
         @Override
+        public Optional<SegmentFile> openSegment(long offset) throws IOException {
+            partition.aroundOpen.run();
+            SegmentFile file = partition.open(offset);
+            partition.aroundOpen.run();
+            return Optional.of(file);
+        }
+
+        @Override
+        public long sizeInBytes() {
+            return partition.batches().stream().mapToLong(batch -> batch.bytes().length).sum();
+        }
+
+        @Override
         public void completeDelayedRequests() {
             partition.onCompleteDelayedRequests.run();
         }
@@ -428,14 +492,14 @@ public final class FakeBroker implements Broker {
         @Override
         public void onAppend(Runnable listener) {
             synchronized (partition) {
-                partition.onAppend = listener;
+                partition.onAppend.add(listener);
             }
         }
 
         @Override
         public void removeOnAppend(Runnable listener) {
             synchronized (partition) {
-                partition.onAppend = partition.onAppend == listener ? null : partition.onAppend;
+                partition.onAppend.remove(listener);
             }
         }
 

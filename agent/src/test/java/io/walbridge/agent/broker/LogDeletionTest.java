@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.hook.StockKafka;
 import org.apache.kafka.common.compress.Compression;
@@ -19,12 +20,16 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.Arguments;
 import org.junit.jupiter.params.provider.MethodSource;
 
+import java.io.DataInputStream;
 import java.io.IOException;
 import java.lang.reflect.InvocationTargetException;
+import java.nio.channels.Channels;
+import java.nio.channels.SeekableByteChannel;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutionException;
@@ -47,16 +52,27 @@ class LogDeletionTest {
     @TempDir
     private Path logDirectory;
 
-    /** The agent's two ways to look up an offset. */
+    /** The agent's three ways to look up an offset. */
     enum Reader {
         /** The uploads of the relay and of the backup, and the verification of checkpoints. */
         RECORDS,
         /** The cap on a synchronous high watermark. */
-        OFFSET_METADATA;
+        OFFSET_METADATA,
+        /** The backlog of a compacted partition's copy. */
+        SEGMENT_FILE;
 
         void lookUp(KafkaLeaderPartition leader, long offset) throws IOException {
             if (this == RECORDS) {
                 assertEquals(offset, leader.read(offset, 1 << 20).getLong(0));
+            } else if (this == SEGMENT_FILE) {
+                Optional<SegmentFile> file = leader.openSegment(offset);
+                if (file.isPresent()) {
+                    try (SeekableByteChannel channel = file.get().channel()) {
+                        assertEquals(offset, file.get().baseOffset());
+                        assertEquals(offset, new DataInputStream(Channels.newInputStream(channel)).readLong());
+                    }
+                }
+                assertTrue(file.isPresent() || !leader.isStillLeader());
             } else {
                 leader.offsetMetadata(offset);
             }
