@@ -25,7 +25,8 @@ public final class Main implements Callable<Integer> {
     @Parameters(split = ",", paramLabel = "SEEDS", defaultValue = "1-100",
             description = "Seeds, ranges such as 1-100, names of scenarios, or 'scenarios' for all of them. "
                     + "With the prefix 'sync-', as in sync-1-100, they select plans with the synchronous backup. "
-                    + "With 'sealed-sync-', the buckets of those plans can seal.")
+                    + "With 'sealed-sync-', the buckets of those plans can seal. "
+                    + "With 'table-', seeds select plans with the backup of a compacted topic.")
     private List<String> selection;
 
     @Option(names = "--output", defaultValue = "text", description = "text, or json for one object per line.")

@@ -2,6 +2,7 @@
 package io.walbridge.simulator;
 
 import io.walbridge.simulator.check.AccountingCheck;
+import io.walbridge.simulator.check.CopyCheck;
 import io.walbridge.simulator.check.FallbackCheck;
 import io.walbridge.simulator.check.Outcome;
 import io.walbridge.simulator.check.PromiseCheck;
@@ -73,7 +74,7 @@ final class Simulation {
     private final Launcher launcher;
     private final Traffic traffic;
     private final Network network;
-    /** Null unless the plan has the synchronous backup. */
+    /** Null unless the plan has a backup. */
     private BackupStore backup;
     private Cluster cluster;
     private Operator operator;
@@ -103,7 +104,7 @@ final class Simulation {
     /** Runs until the end or the first violation. The brokers' logs are below the given directory meanwhile. */
     Outcome run(Path scratch) throws IOException, InterruptedException {
         Path directory = Files.createDirectory(scratch.resolve("cluster"));
-        if (plan.hasSyncBackup()) {
+        if (plan.hasBackup()) {
             backup = BackupStore.install(plan.hasSealingBuckets(), plan.backupLinger(), violations);
         }
         Scheduler.begin(plan.seed(), new Node("supervisor"), crash -> violations.addNow(Invariant.NO_CRASH, crash));
@@ -162,6 +163,10 @@ final class Simulation {
         workload = new Workload(plan.workload(), plan.seed(), cluster, network, launcher, violations);
         if (plan.hasSyncBackup()) {
             runWithSyncBackup();
+            return;
+        }
+        if (plan.hasTableBackup()) {
+            runWithTableBackup();
             return;
         }
         injectFaults();
@@ -262,6 +267,27 @@ final class Simulation {
         }
         promise.checkExports();
         promise.checkNotVacuous();
+    }
+
+    private void runWithTableBackup() throws IOException, InterruptedException {
+        CopyCheck copies = new CopyCheck(cluster, workload.history(), backup, violations);
+        launcher.startThread(Scheduler.node(), "exports", () -> {
+            while (true) {
+                VirtualTime.sleep(EXPORT_INTERVAL);
+                copies.sample();
+            }
+        });
+        injectFaults();
+        if (awaitRecovery(this::findUnderReplicated)) {
+            VirtualTime.sleep(RECOVERY_TIMEOUT.dividedBy(5)); // The last copies meet a running cleaner too.
+            stopProducers();
+        }
+        VirtualTime.sleep(SETTLING_TIME);
+        if (laggards.isEmpty() && awaitRecovery(copies::findLaggards)) {
+            copies.checkTables();
+        } else {
+            violations.addNow(Invariant.RECOVERY, String.join(", and ", laggards));
+        }
     }
 
     static void delete(Path directory) throws IOException {

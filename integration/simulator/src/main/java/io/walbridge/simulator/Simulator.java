@@ -53,7 +53,7 @@ final class Simulator {
         if (plan.isScenario() && outcome.violations().isEmpty() && !unmatched.isEmpty()) {
             return new Verdict(plan, outcome, Optional.empty(), List.of(), unmatched);
         }
-        if (plan.hasSyncBackup()) {
+        if (plan.hasBackup()) {
             return new Verdict(plan, outcome, Optional.empty(), List.of(), outcome.violations());
         }
         HarmCheck harm = new HarmCheck(plan, outcome);

@@ -38,6 +38,8 @@ final class PartitionLog {
     private final Map<Long, SentRecord.TransactionState> outcomes = new HashMap<>();
     /** The offsets in each producer's open transaction. */
     private final Map<Long, List<Long>> openTransactions = new HashMap<>();
+    private boolean hasEmptyBatch;
+    private long endOffset;
 
     PartitionLog(ByteBuffer batches) {
         int position = 0;
@@ -66,10 +68,29 @@ final class PartitionLog {
         return batches;
     }
 
+    /** Returns the batches that cover the offsets from 0 on without a gap. */
+    static ByteBuffer beforeFirstGap(ByteBuffer log) {
+        int position = 0;
+        long nextOffset = 0;
+        while (position < log.limit() && log.getLong(position) == nextOffset) {
+            nextOffset += log.getInt(position + LAST_OFFSET_DELTA) + 1;
+            position += LENGTH_END + log.getInt(position + LENGTH);
+        }
+        return log.slice(0, position);
+    }
+
     /** Returns the records that a consumer with this isolation level must receive. */
     List<History.Received> records(boolean isReadCommitted) {
         Set<SentRecord.TransactionState> hidden = isReadCommitted ? EnumSet.of(SentRecord.TransactionState.OPEN, SentRecord.TransactionState.ABORTED) : Set.of();
         return records.stream().filter(record -> !hidden.contains(outcomeAt(record.offset()))).toList();
+    }
+
+    long endOffset() {
+        return endOffset;
+    }
+
+    boolean hasEmptyBatch() {
+        return hasEmptyBatch;
     }
 
     boolean hasOpenTransaction() {
@@ -83,6 +104,8 @@ final class PartitionLog {
     private void parseBatch(ByteBuffer batch) {
         short attributes = batch.getShort(ATTRIBUTES);
         long producerId = batch.getLong(PRODUCER_ID);
+        endOffset = batch.getLong(0) + batch.getInt(LAST_OFFSET_DELTA) + 1;
+        hasEmptyBatch |= batch.getInt(RECORD_COUNT) == 0;
         batch.position(RECORDS);
         for (int i = 0; i < batch.getInt(RECORD_COUNT); i++) {
             int length = (int) readVarint(batch);

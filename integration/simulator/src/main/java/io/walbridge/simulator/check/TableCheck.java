@@ -57,7 +57,7 @@ final class TableCheck {
         }
     }
 
-    private static void apply(SentRecord record, Map<Integer, Integer> table) {
+    static void apply(SentRecord record, Map<Integer, Integer> table) {
         if (record.isTombstone()) {
             table.remove(record.key());
         } else {

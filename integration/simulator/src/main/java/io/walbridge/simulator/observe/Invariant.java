@@ -12,6 +12,7 @@ public enum Invariant {
     CONSUMER_VIEW("a consumer receives exactly the committed records, in order"),
     WATERMARK("no high watermark of a replica or in a Fetch response exceeds the committed offset"),
     COMPACTION("the replicas and consumers of a compacted topic end with the table that its producer wrote"),
+    COPIES("the backup of a compacted topic always gives the table that a read_committed consumer had at its end"),
     PROTOCOL("responses are in order, and only followers receive tags or pointers"),
     ROUTING("pointers are sent only for relayed topics, across zones, and while the relay is enabled"),
     ACCOUNTING("the agents' counters equal the bytes that the network and the storage carried"),

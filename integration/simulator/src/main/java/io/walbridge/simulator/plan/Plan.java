@@ -42,6 +42,15 @@ public record Plan(String name, String summary, long seed, ClusterSpec cluster, 
         return cluster.broker(1).properties().containsKey(Settings.SYNC_TOPICS);
     }
 
+    /** Whether it runs the backup of a compacted topic, which has its own checks too. */
+    public boolean hasTableBackup() {
+        return name.startsWith(RandomTablePlan.PREFIX);
+    }
+
+    public boolean hasBackup() {
+        return hasSyncBackup() || hasTableBackup();
+    }
+
     /** Whether the backup's buckets can seal, like those of GCS Rapid. */
     public boolean hasSealingBuckets() {
         return name.startsWith(SEALED_PREFIX);

@@ -6,6 +6,7 @@ import io.walbridge.proto.v1.CopyHeader;
 import io.walbridge.proto.v1.CopyLogSegmentDataResponse;
 import io.walbridge.proto.v1.FetchLogSegmentRequest;
 import io.walbridge.proto.v1.ReportAgentRequest;
+import io.walbridge.proto.v1.ReportAgentResponse;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
 import io.walbridge.shim.Section;
 import io.walbridge.simulator.runtime.Entropy;
@@ -39,6 +40,8 @@ public final class BackupClient implements AutoCloseable {
     private final WriteSchedule backgroundWrites = new WriteSchedule();
     /** Whether the agent has reported pins with an enabled backup. A cluster without a backup stores no pins. */
     private boolean hasBackup;
+    /** The copies whose pins the last stored report has. */
+    private List<ByteString> pinnedCopies = List.of();
 
     /** The steps of one RPC, which one daemon process executes. */
     private interface Call<T> {
@@ -118,15 +121,16 @@ public final class BackupClient implements AutoCloseable {
     }
 
     /** Runs a GC pass with the report's pins. */
-    void report(ReportAgentRequest request) throws RemoteStorageException {
+    ReportAgentResponse report(ReportAgentRequest request) throws RemoteStorageException {
         boolean hasPins = request.getReport().hasRetentionPins();
         hasBackup |= hasPins && !request.getReport().getRetentionPins().getBackupDisabled();
         if (hasPins && hasBackup && Entropy.nextLong(STORED_REPORT_ODDS) == 0) {
-            call(daemon -> {
+            pinnedCopies = call(daemon -> {
                 awaitRead(daemon);
                 return store.call(BackupStore.Operation.COLLECT, daemon, request.getReport().getRetentionPins().toByteString());
             });
         }
+        return ReportAgentResponse.newBuilder().setAcceptsCopies(true).addAllPinnedCopies(pinnedCopies).build();
     }
 
     @Override

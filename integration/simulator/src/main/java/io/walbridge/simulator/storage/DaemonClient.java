@@ -26,8 +26,7 @@ public final class DaemonClient implements AutoCloseable {
 
     public ReportAgentResponse report(ReportAgentRequest state, Duration timeout) {
         try {
-            backup.report(state);
-            return ReportAgentResponse.getDefaultInstance();
+            return backup.report(state);
         } catch (RemoteStorageException e) {
             throw Status.UNAVAILABLE.withCause(e).asRuntimeException();
         }
