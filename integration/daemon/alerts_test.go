@@ -89,7 +89,7 @@ func alertCases(t *testing.T) []alertCase {
 			alert: "WalbridgeBackupUnavailable", remedy: "the daemon is not running", end: launch,
 		},
 		{
-			name: "a topic of the asynchronous backup becomes compacted", hosts: 1, isAsynchronous: true,
+			name: "an earlier agent cannot back up a compacted topic", hosts: 1, isAsynchronous: true,
 			begin: func(h *monitoredHost) { h.isCompacted.Store(true) },
 			alert: "WalbridgeBackupUnavailable", remedy: "remove it from the backup's lists of topics",
 			end: func(h *monitoredHost) { h.isCompacted.Store(false) },

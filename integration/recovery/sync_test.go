@@ -129,7 +129,7 @@ func TestSyncBackup(t *testing.T) {
 		record := &kgo.Record{Topic: compactedTopic, Key: []byte("key")}
 		require.NoError(t, newClient(t, c).ProduceSync(fixture.Deadline(t, time.Minute), record).FirstErr())
 
-		selectSyncTopics(t, c, "(?!"+compactedTopic+"$).*") // The remedy that the status prints.
+		selectSyncTopics(t, c, "(?!"+compactedTopic+"$).*") // The remedy begins with this.
 		fixture.Eventually(t, "the fault has ended", func(ctx context.Context) error {
 			status, err := other.Status(ctx)
 			report := status.GetAgent().GetReport()

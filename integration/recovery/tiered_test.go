@@ -142,13 +142,12 @@ func TestTieredTopicComesBack(t *testing.T) {
 		}
 		selectTopics(".*")
 		awaitPin(t, c, "replayed-"+late, (*framev1.Pin).GetBackedUp)
-		out, err := zone.Daemon.Run(ctx, "backup", "verify")
-		require.Equal(t, exitAtRisk, exitCode(err), "%s", out)
-		status, err := zone.Daemon.Run(ctx, "status", "--cluster", "--bootstrap-server", zone.Broker.Address())
-		require.Error(t, err)
 		for _, table := range tables {
-			require.Contains(t, string(out), "NO BACKUP: "+table)
-			require.Contains(t, string(status), table+": it is compacted")
+			require.NoError(t, client.ProduceSync(ctx, &kgo.Record{Topic: table, Key: []byte("key"), Value: []byte(table)}).FirstErr())
+			awaitExport(t, c, zone, table)
+			text, err := replay(table)
+			require.NoError(t, err, text)
+			requireValues(t, []string{table}, readValues(t, c, "replayed-"+table, 0))
 		}
 	})
 }

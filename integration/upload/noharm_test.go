@@ -79,9 +79,11 @@ func (s *noHarmSuite) testDaemonRestartLoop(t *testing.T) {
 func (s *noHarmSuite) testCompactedTopic(t *testing.T) {
 	const topic = "wal-compacted"
 	createTopic(t, s.Cluster, topic, map[string]string{"cleanup.policy": "compact"}, 1)
-	m := awaitMBean(t, s.leader, "the topic is ineligible", func(m mbean) bool { return len(m.IneligibleTopics) == 1 })
-	require.Contains(t, m.IneligibleTopics[topic], "compacted")
-	require.Len(t, logLines(t, s.leader, "Topic "+topic+" is not backed up"), 1)
+	m := awaitMBean(t, s.leader, "the topic is uploaded", func(m mbean) bool {
+		_, isUploaded := m.StoredEnds[topic+"-0"]
+		return isUploaded
+	})
+	require.Empty(t, m.IneligibleTopics)
 }
 
 // testSASLListener shows that the agent needs no Kafka credentials to upload the exact log.

@@ -135,6 +135,13 @@ RELEASE_STEPS += replay
 step-replay: brokers install-librdkafka install-upstream
 	$(call go-step,./integration/recovery,TestLostClusterComesBack TestGroupsAreRead)
 
+# Compacted topics: a Streams application through a rolling restart and the loss of its cluster, a restore, and the simulator on the
+# oldest and the newest Kafka. With RUN, only the Go tests run.
+RELEASE_STEPS += compacted
+step-compacted: brokers simulator install-frameworks
+	$(call go-step,./integration/recovery,TestCompactedTopicComesBack TestRestoreOfACompactedTopic)
+	$(if $(WALBRIDGE_RUN),,printf '%s\n' '$(firstword $(KAFKAS)) table-1-10' '$(NEWEST) table-11-30' | xargs -L 1 -P 2 tools/simulate)
+
 # Buckets that seal: the restore of a frozen broker on the fake of GCS Rapid, and the simulator. With RUN, only the Go test runs.
 RELEASE_STEPS += sealing
 step-sealing: brokers
@@ -194,7 +201,7 @@ step-same-as-stock: brokers
 # Simulated clusters, with more seeds than in CI.
 NIGHTLY_STEPS += cluster-simulations
 step-cluster-simulations: install-kafka simulator
-	$(call command-step,printf '%s\n' '101-200 sync-scenarios' sync-1-100 | xargs -L 1 -P 2 tools/simulate $(KAFKA_OF_THE_DAY))
+	$(call command-step,printf '%s\n' '101-200 sync-scenarios' 'sync-1-100 table-1-100' | xargs -L 1 -P 2 tools/simulate $(KAFKA_OF_THE_DAY))
 
 # The unit tests, with their simulations at full size.
 NIGHTLY_STEPS += unit-simulations
