@@ -127,3 +127,14 @@ func TestAReleasedCopyIsNoRollback(t *testing.T) {
 	k := newKeeper(f.Quorum(), &Report{Pins: &framev1.PinSet{Partitions: []*framev1.Pin{released}}})
 	require.NoError(t, k.Read(t.Context()).Err)
 }
+
+func TestANewGroupIsStoredAtOnce(t *testing.T) {
+	withGroups := func(groups ...*framev1.GroupOffsets) map[pinState]bool {
+		report := leaderOf(1)
+		report.Partitions[0].CommittedOffsets = &framev1.CommittedOffsets{Topics: []*framev1.TopicOffsets{{Groups: groups}}}
+		return stateOf(report)
+	}
+	first := withGroups(&framev1.GroupOffsets{Group: "billing", Offsets: []int64{1}})
+	require.NotEqual(t, withGroups(), first)
+	require.Equal(t, first, withGroups(&framev1.GroupOffsets{Group: "billing", Offsets: []int64{2}}))
+}
