@@ -48,7 +48,7 @@ func verifyCommand() *cobra.Command {
 		Short: "Check that the backup is complete and running",
 		Long: `Print the same as walbridge backup list, and judge the topics that exist and are selected.
 
-Exit codes: 0 complete, 1 unreadable buckets or no such topic, 3 incomplete, stopped or compacted.`,
+Exit codes: 0 complete, 1 unreadable buckets or no such topic, 3 incomplete or stopped.`,
 		Example: `  walbridge backup verify
   walbridge backup verify --read-data --output json`,
 		Args: exactArgs(0),
