@@ -7,4 +7,5 @@ var scaleParts = []group{
 	{"scale.initial", scaleInitialPart},
 	{"scale.fetch", scaleFetchPart},
 	{"scale.idle", scaleIdlePart},
+	{"scale.compacted", scaleCompactedPart},
 }
