@@ -54,6 +54,7 @@ func TestWhatReleasesACopy(t *testing.T) {
 		"not an earlier process's copy": {first: copyWith(1, func(p *framev1.Pin) { p.Copy.BrokerEpoch = 2 }), report: setOf(copyWith(2))},
 		"not a former leader's copy":    {first: copyWith(1, elected), report: setOf(copyWith(2))},
 		"not an incomplete copy":        {first: copyWith(1), report: setOf(copyWith(2, incomplete))},
+		"none by an incomplete copy":    {first: copyWith(1, incomplete), report: setOf(copyWith(2, incomplete))},
 		"not a pin without a quorum":    {first: copyWith(1), report: setOf(copyWith(2)), missQuorum: true},
 		"not a lower high watermark":    {first: copyWith(1), report: setOf(copyWith(2, elected, func(p *framev1.Pin) { p.HighWatermark = 9 }))},
 		"not another partition's copy":  {first: copyWith(1), report: setOf(copyWith(2, func(p *framev1.Pin) { p.Partition = 1 }))},
