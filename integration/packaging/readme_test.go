@@ -67,13 +67,13 @@ const joinGroup = `
 java=(setpriv --groups nogroup "${java[@]}")
 `
 
-// TestReadmeBroker runs the README's commands for a broker as printed, except for its directory and its port. It also makes typical
-// mistakes, for which doctor must name the remedy. writeRecord requires doctor to succeed.
+// TestReadmeBroker runs the commands for a broker in "Try it" as printed, except for its directory and its port. It also makes
+// typical mistakes, for which doctor must name the remedy. writeRecord requires doctor to succeed.
 func TestReadmeBroker(t *testing.T) {
-	readme := readDocs(t)["README.md"]
-	properties := regexp.MustCompile("(?ms)^```properties\n(.*?)^```").FindStringSubmatch(readme)[1]
+	guide := readDocs(t)["docs/guides/try-it.md"]
+	properties := regexp.MustCompile("(?ms)^```properties\n(.*?)^```").FindStringSubmatch(guide)[1]
 	var blocks []string
-	for _, block := range shellBlock.FindAllStringSubmatch(readme, -1) {
+	for _, block := range shellBlock.FindAllStringSubmatch(guide, -1) {
 		if block[1] == "sh broker" {
 			blocks = append(blocks, block[2])
 		}

@@ -20,7 +20,8 @@ import (
 // TestDaemonTour runs the commands of the guide in one shell. Their output must contain the lines of the guide's text
 // blocks, in the same order. In those lines, … stands for any text.
 func TestDaemonTour(t *testing.T) {
-	guide := readDocs(t)["docs/guides/daemon-tour.md"]
+	_, guide, _ := strings.Cut(readDocs(t)["docs/guides/try-it.md"], "\n## Tour the daemon")
+	guide, _, _ = strings.Cut(guide, "\n## ")
 	var script string
 	for _, block := range shellBlock.FindAllStringSubmatch(guide, -1) {
 		script += block[2]
