@@ -67,14 +67,14 @@ func testReportedAdvice(t *testing.T) {
 	c.produce(t, load.SteadyConfig{Topic: "imbalanced", Partitions: 1, Rate: 10, Bytes: 20_000, Pipelined: true})
 	require.NoError(t, c.StartReassignment(t.Context(), "imbalanced", func(int32) []int32 { return rotatedReplicas(1) }))
 
+	properties := fixture.TempFile(t, "security.protocol=PLAINTEXT\n")
 	var relay action
 	runStep(t, "measure", func(t *testing.T) {
 		for _, p := range producers {
 			p.start(t, c, nil).awaitAcks(t, int(p.load.Rate))
 		}
 		var measured report
-		c.runCLI(t, &measured, "savings", "--cloud", priceList, "--bucket-class", "regional", "--for", "10s",
-			"--command-config", fixture.TempFile(t, "security.protocol=PLAINTEXT\n"))
+		c.runCLI(t, &measured, "savings", "--cloud", priceList, "--bucket-class", "regional", "--for", "10s", "--command-config", properties)
 		index := slices.Index(measured.Bill.kinds(), "relay")
 		require.NotEqual(t, -1, index, "the report's actions: %v", measured.Bill.kinds())
 		relay = measured.Bill.Actions[index]
