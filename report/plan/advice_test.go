@@ -83,7 +83,7 @@ func (p producerCase) steps() string {
 
 func TestProducerTuning(t *testing.T) {
 	const (
-		fiveInFlight = "enable.idempotence=true max.in.flight.requests.per.connection=5"
+		fiveInFlight = "enable.idempotence=true retries=2147483647 max.in.flight.requests.per.connection=5"
 		otherwise    = "; otherwise do not relay its topics"
 	)
 	for _, c := range []struct {
