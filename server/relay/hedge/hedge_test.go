@@ -59,6 +59,7 @@ func TestDo(t *testing.T) {
 				require.Equal(t, c.want, got)
 				require.Equal(t, c.wantTime, time.Since(start))
 				time.Sleep(time.Second)
+				synctest.Wait()
 				close(discarded)
 				require.Equal(t, c.wantDiscarded, <-discarded)
 			})
