@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.backup;
 
+import io.walbridge.agent.upload.DirtyPartitions;
 import io.walbridge.agent.upload.UploadCursor;
 import io.walbridge.agent.upload.UploadPolicy;
 
@@ -22,15 +23,19 @@ final class BackupPolicy implements UploadPolicy {
     private static final Duration IDLE_REFRESH_INTERVAL = Duration.ofSeconds(60);
 
     private final UploadRegistry registry;
+    private final DirtyPartitions dirtyPartitions;
     private long lastRefreshNanos = System.nanoTime();
     private boolean hasAppendsSinceRefresh = true;
 
-    BackupPolicy(UploadRegistry registry) {
+    BackupPolicy(UploadRegistry registry, DirtyPartitions dirtyPartitions) {
+        this.dirtyPartitions = dirtyPartitions;
         this.registry = registry;
     }
 
     @Override
     public void refresh(long nowNanos) {
+        // After a move to another log directory, an append leaves no unread records in the log that the upload knows.
+        hasAppendsSinceRefresh |= !dirtyPartitions.isEmpty();
         Duration interval = hasAppendsSinceRefresh ? REFRESH_INTERVAL : IDLE_REFRESH_INTERVAL;
         if (nowNanos - lastRefreshNanos < interval.toNanos()) {
             registry.refreshIfChanged();

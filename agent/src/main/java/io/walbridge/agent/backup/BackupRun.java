@@ -129,7 +129,7 @@ final class BackupRun {
     }
 
     private UploadEngine newEngine(String threadPrefix, DirtyPartitions dirty, BackupConfig config, LogThrottle throttle) {
-        UploadPolicy policy = new BackupPolicy(registry);
+        UploadPolicy policy = new BackupPolicy(registry, dirty);
         return new UploadEngine(threadPrefix, policy, limits(config), dirty, broker, storage, retained.metrics(), throttle);
     }
 

@@ -37,6 +37,10 @@ public final class DirtyPartitions {
         }
     }
 
+    public boolean isEmpty() {
+        return top.get() == null;
+    }
+
     /** Requests a scan, even if no partition is dirty. */
     public void wake() {
         isWakeRequested = true;
