@@ -55,12 +55,12 @@ var recoveryCases = []recoveryCase{
 	{"small_replay_s/1_partition", replayBusy, 2, smallTopic, 1, 3, 3, 8, 1440, true},
 	{"small_replay_s", replayBusy, 2, smallTopic, 100, 3, 3, 8, 1440, true},
 	{"small_restore_s", restoreBusy, 1, smallTopic, 100, 3, 1, 8, 2880, true},
-	{"small_replay_s/without_archive", replayBusy, 2, smallTopic, 100, 3, 3, 8, 64, false},
-	{"small_restore_s/without_archive", restoreBusy, 1, smallTopic, 100, 3, 1, 8, 192, false},
-	{"kip_small_replay_s", replayBusy, 2, smallTopic, 100, 90, 12, 7, 360, true},
-	{"kip_tb_replay_s", replayBusy, 2, mediumTopic, 100, 90, 90, 7, 32, true},
-	{"kip_verify_s", verifyBusy, 0, "", 100, 90, 90, 7, 360, true},
-	{"small_replay_s/1000_partitions", replayBusy, 2, smallTopic, 1000, 3, 3, 8, 720, true},
+	{"small_replay_s/without_archive", replayBusy, 2, smallTopic, 100, 3, 3, 8, 48, false},
+	{"small_restore_s/without_archive", restoreBusy, 1, smallTopic, 100, 3, 1, 8, 144, false},
+	{"kip_small_replay_s", replayBusy, 2, smallTopic, 100, 90, 12, 7, 160, true},
+	{"kip_tb_replay_s", replayBusy, 2, mediumTopic, 100, 90, 90, 7, 20, true},
+	{"kip_verify_s", verifyBusy, 0, "", 100, 90, 90, 7, 160, true},
+	{"small_replay_s/1000_partitions", replayBusy, 2, smallTopic, 1000, 3, 3, 8, 480, true},
 	{"small_replay_s/10000_partitions", replayBusy, 2, smallTopic, 10_000, 3, 3, 8, 160, true},
 }
 
