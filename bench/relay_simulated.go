@@ -19,7 +19,7 @@ import (
 	"github.com/walbridge/walbridge/server/cost/costmodel"
 )
 
-// tunedProducer has the settings of docs/guides/producers.md.
+// tunedProducer has the settings of docs/guides/clients.md.
 var tunedProducer = map[string]string{"batch.size": "262144", "linger.ms": "10"}
 
 // simulation is one simulated cluster. Its JSON form is the record Benchmark.Load of integration/simulator.

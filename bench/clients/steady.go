@@ -35,7 +35,7 @@ var SteadyLibraries = []string{"java", "librdkafka", "franz-go", "sarama"}
 // Steady is a producer that sends SteadyRate records per second to a topic.
 type Steady struct {
 	Library string
-	// IsTuned selects the settings of docs/guides/producers.md for zonal buckets, instead of the library's defaults.
+	// IsTuned selects the settings of docs/guides/clients.md for zonal buckets, instead of the library's defaults.
 	IsTuned bool
 	Brokers []string
 	Topic   string

@@ -100,7 +100,7 @@ func metricsReference(t *testing.T) string {
 	zonesRegistry := prometheus.NewRegistry()
 	zonesRegistry.MustRegister(&zonesync.Syncer{})
 	const header = "| metric | labels | description |\n|---|---|---|\n"
-	return "\nEvery metric has the label `kafka_cluster`, with [the cluster's ID](../guides/monitoring.md#several-clusters).\n" +
+	return "\nEvery metric has the label `kafka_cluster`, with [the cluster's ID](../guides/operations.md#several-clusters).\n" +
 		"\n## Exporter\n\n`walbridge exporter` serves these metrics for the whole cluster.\n\n" +
 		header + strings.Join(describe(t, exporterRegistry), "") +
 		"\n## Zones\n\n`walbridge sync-zones` serves this metric.\n\n" +

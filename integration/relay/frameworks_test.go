@@ -31,7 +31,7 @@ type copyJob struct {
 }
 
 // TestFrameworks runs MirrorMaker 2 on a Connect worker, and Kafka Streams, with the settings of
-// docs/guides/producers.md. Their output topics are selected for the relay.
+// docs/guides/clients.md. Their output topics are selected for the relay.
 func TestFrameworks(t *testing.T) {
 	dir, err := artifact.Install(t.Context(), "frameworks")
 	require.NoError(t, err)

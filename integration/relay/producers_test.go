@@ -24,7 +24,7 @@ func TestProducers(t *testing.T) {
 }
 
 // testGuideSettings offers 4 MB/s to one partition of a selected topic, with each client library and the settings of
-// docs/guides/producers.md. Broker 1 leads the topics.
+// docs/guides/clients.md. Broker 1 leads the topics.
 func testGuideSettings(t *testing.T) {
 	brokers := fixture.Security{Mechanism: "PLAIN"}.Kafka(t)
 	brokers.Properties[relayKey] = "true"

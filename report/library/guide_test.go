@@ -9,7 +9,7 @@ import (
 )
 
 func TestGuideAgreesWithTheTable(t *testing.T) {
-	guide, err := os.ReadFile("../../docs/guides/fetch-from-follower.md")
+	guide, err := os.ReadFile("../../docs/guides/selector.md")
 	require.NoError(t, err)
 	for _, row := range All() {
 		assert.Regexp(t, `(?m)^\| `+row.Title+` .*`+row.RackStall, string(guide))

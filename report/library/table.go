@@ -61,7 +61,7 @@ type Traits struct {
 	RelayTuning RelayTuning
 }
 
-// RelayTuning has the settings from docs/guides/producers.md with which an acks=all producer keeps its throughput on a relayed
+// RelayTuning has the settings from docs/guides/clients.md with which an acks=all producer keeps its throughput on a relayed
 // topic, apart from its batch size.
 type RelayTuning struct {
 	Settings []string

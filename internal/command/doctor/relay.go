@@ -25,6 +25,6 @@ func (ck *checker) checkSizing(s *walbridgev1.RelaySizing) {
 		"%.0f of %.0f reads and %.0f of %.0f writes per second, and a daemon needs about %.1f cores",
 		s.GetReads(), s.GetReadLimit(), s.GetWrites(), s.GetWriteLimit(), s.GetCores())
 	for _, warning := range s.GetWarnings() {
-		ck.warn("sizing", "see docs/guides/sizing.md", "%s", warning)
+		ck.warn("sizing", "see Sizing in docs/guides/relay.md", "%s", warning)
 	}
 }

@@ -29,9 +29,9 @@ var selectorReasons = map[walbridgev1.SelectorReason]string{
 
 // selectorRemedies has the advice for the reasons that a setting can remove.
 var selectorRemedies = map[walbridgev1.SelectorReason]string{
-	walbridgev1.SelectorReason_SELECTOR_REASON_UNKNOWN_LIBRARY:           `see "Client libraries" in docs/guides/fetch-from-follower.md`,
+	walbridgev1.SelectorReason_SELECTOR_REASON_UNKNOWN_LIBRARY:           `see "Client libraries" in docs/guides/selector.md`,
 	walbridgev1.SelectorReason_SELECTOR_REASON_FOLLOWER_WITHOUT_SELECTOR: "load the agent and enable the selector on all brokers",
-	walbridgev1.SelectorReason_SELECTOR_REASON_NO_REPLICA_IN_ZONE:        `see "No replica in the zone" in docs/guides/fetch-from-follower.md`,
+	walbridgev1.SelectorReason_SELECTOR_REASON_NO_REPLICA_IN_ZONE:        `see "No replica in the zone" in docs/guides/selector.md`,
 }
 
 // selectorStatuses returns the status of each broker's replica selector, by broker id.

@@ -68,7 +68,7 @@ var reasons = map[Reason]explanation{
 	},
 	BelowMinSize: {
 		summary: "sent inline: at this volume, bucket requests and pointers would cost more than sending the records",
-		remedy:  "relay more topics, or raise relay.latency_target; docs/guides/sizing.md has the minimum rate",
+		remedy:  "relay more topics, or raise relay.latency_target; docs/guides/relay.md has the minimum rate",
 	},
 	NoDaemon: {
 		isFault: true,
