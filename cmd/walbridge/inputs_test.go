@@ -43,5 +43,6 @@ func TestConfigCheckOfAnotherYAMLFile(t *testing.T) {
 		return writeFile(t, keys.String())
 	}
 	expect(t, exitUsage, "stopped after 20 errors", "config", "check", withKeys(500))
+	expect(t, exitUsage, "stopped after 20 errors", "config", "check", writeFile(t, "zones:\n"+strings.Repeat("- {}\n", 600)))
 	expect(t, exitUsage, "check that it is the right file", "config", "check", withKeys(9000))
 }

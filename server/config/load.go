@@ -19,8 +19,8 @@ const (
 	// maxTokens limits a file's keys, values and punctuation, because the time to parse and check them grows with their square. A file with
 	// every key has about 200.
 	maxTokens = 2000
-	// maxDecodeErrors limits the unknown keys and malformed values that are reported, because each takes another pass.
-	maxDecodeErrors = 20
+	// maxErrors limits the errors that are reported, because each takes another pass over the file and the earlier errors.
+	maxErrors = 20
 )
 
 // Load reads and validates a file, with overrides from the environment. The error has one line per invalid key, with
@@ -138,10 +138,7 @@ func (v *validator) decode() (*Config, error) {
 		}
 		keyErr := explain(v.path, v.file, err)
 		v.errs = append(v.errs, keyErr)
-		if len(v.errs) == maxDecodeErrors {
-			return nil, fmt.Errorf("%w\n%s: stopped after %d errors", v.err(), v.path, maxDecodeErrors)
-		}
-		if keyErr.node == nil || !removeKey(v.file, keyErr.node) {
+		if len(v.errs) >= maxErrors || keyErr.node == nil || !removeKey(v.file, keyErr.node) {
 			return nil, v.err()
 		}
 	}
