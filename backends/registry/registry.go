@@ -41,6 +41,8 @@ type Location struct {
 	ZoneID string
 	// Region is the region parameter of an S3 URL.
 	Region string
+	// IsThirdParty is set for an S3-compatible server outside AWS. Its Region and ZoneID say nothing about its prices.
+	IsThirdParty bool
 	// Regional reports whether the bucket is known to span a region. It is false for a gs:// URL without a mode.
 	Regional bool
 
@@ -102,10 +104,11 @@ func parseFile(bucketURL string) (Location, error) {
 func parseS3(bucketURL string) (Location, error) {
 	options, err := s3.ParseURL(bucketURL)
 	location := Location{
-		Caps:     backends.Caps{Appends: 1, MaxAppend: maxAppend, Zonal: options.ZoneID() != ""},
-		ZoneID:   options.ZoneID(),
-		Region:   options.Region,
-		Regional: options.ZoneID() == "",
+		Caps:         backends.Caps{Appends: 1, MaxAppend: maxAppend, Zonal: options.ZoneID() != ""},
+		ZoneID:       options.ZoneID(),
+		Region:       options.Region,
+		Regional:     options.ZoneID() == "",
+		IsThirdParty: options.HasCustomEndpoint(),
 		open: func(ctx context.Context, logger *slog.Logger) (backends.Bucket, error) {
 			withLogger := options
 			withLogger.Logger = logger
@@ -115,7 +118,7 @@ func parseS3(bucketURL string) (Location, error) {
 			return s3.ResolveEndpoint(ctx, options)
 		},
 	}
-	if !options.HasCustomEndpoint() {
+	if !location.IsThirdParty {
 		location.checkRoute = func(ctx context.Context) backends.Route {
 			return s3.CheckRoute(ctx, options)
 		}

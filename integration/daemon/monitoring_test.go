@@ -39,6 +39,7 @@ import (
 	"github.com/walbridge/walbridge/internal/feature"
 	"github.com/walbridge/walbridge/internal/subnets"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/cost"
 	"github.com/walbridge/walbridge/server/rpc/agenttest"
 )
 
@@ -177,13 +178,15 @@ func startRelayTraffic(t *testing.T) (buckets []*s3test.Server, metricsAddresses
 		urls[zone] = fmt.Sprintf("s3://%s?region=%s&endpoint=%s", bucket.Bucket(), s3test.Region, bucket.URL())
 		metricsAddresses = append(metricsAddresses, freeAddress(t))
 	}
+	prices := filepath.Join(t.TempDir(), "prices.yaml")
+	require.NoError(t, daemon.WriteAWSPrices(prices, cost.Zonal, nil))
 	var agents []agenttest.Agent
 	for i, zone := range zones {
 		agent := agenttest.Agent{Broker: int32(i + 1)}
 		d, err := daemon.New(t.Context(), daemon.Config{
 			Dir: socketdir.New(t), ClusterID: fakeClusterID, BrokerID: i + 1, Zones: zones, URLs: urls,
 			Env:  []string{"AWS_ACCESS_KEY_ID=" + s3test.AccessKey, "AWS_SECRET_ACCESS_KEY=" + s3test.SecretKey},
-			YAML: fmt.Sprintf("local_zone: %s\nmetrics_listen: %s\n", zone, metricsAddresses[i]),
+			YAML: fmt.Sprintf("local_zone: %s\nmetrics_listen: %s\nrelay: {prices: %s}\n", zone, metricsAddresses[i], prices),
 		})
 		require.NoError(t, err)
 		t.Cleanup(d.Close)

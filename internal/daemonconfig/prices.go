@@ -52,6 +52,9 @@ func Prices(c *config.Config) (cost.Storage, error) {
 
 // findCloud returns the price list for a bucket, or the zero Cloud if no list applies.
 func findCloud(priceLists cost.List, location registry.Location) (cost.Cloud, error) {
+	if location.IsThirdParty {
+		return cost.Cloud{}, nil
+	}
 	if location.Cloud != "" {
 		return priceLists.Cloud(location.Cloud)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/netns"
 	"github.com/walbridge/walbridge/integration/harness/upload"
+	"github.com/walbridge/walbridge/server/cost"
 )
 
 // Zone is an availability zone with a broker, its daemon and a bucket. Name is the broker's rack.
@@ -117,8 +118,8 @@ func (t *Testbed) startDaemons(ctx context.Context) error {
 		}
 		cfg.Env = append(cfg.Env, "AWS_CA_BUNDLE="+bundle)
 	}
-	if t.cfg.FreeRequests {
-		if err := os.WriteFile(t.pricesFile(), []byte("write_1000: 0\nread_1000: 0\n"), 0o644); err != nil {
+	if t.hasPricesFile() {
+		if err := t.writePrices(); err != nil {
 			return err
 		}
 	}
@@ -134,6 +135,26 @@ func (t *Testbed) startDaemons(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// hasPricesFile reports whether the testbed sets the daemons' relay.prices.
+func (t *Testbed) hasPricesFile() bool {
+	return t.cfg.FreeRequests || len(t.Buckets) > 0 && t.cfg.Relay["prices"] == ""
+}
+
+func (t *Testbed) writePrices() error {
+	if len(t.Buckets) == 0 {
+		return os.WriteFile(t.pricesFile(), []byte("write_1000: 0\nread_1000: 0\n"), 0o644)
+	}
+	class := cost.Zonal
+	if t.hasRegionalBucket() {
+		class = cost.Regional
+	}
+	var overrides cost.Prices
+	if t.cfg.FreeRequests {
+		overrides = cost.Prices{cost.Writes: {}, cost.Reads: {}}
+	}
+	return daemon.WriteAWSPrices(t.pricesFile(), class, overrides)
 }
 
 func (t *Testbed) pricesFile() string { return filepath.Join(t.cfg.Dir, "prices.yaml") }
@@ -177,7 +198,7 @@ func (z *Zone) Replacement(ctx context.Context) (r *Zone, err error) {
 // settings returns the daemon's additional YAML configuration.
 func (z *Zone) settings() string {
 	if cfg := z.testbed.cfg; cfg.Minimal {
-		if cfg.FreeRequests {
+		if z.testbed.hasPricesFile() {
 			return fmt.Sprintf("relay: {prices: %s}\n%s", z.testbed.pricesFile(), cfg.DaemonYAML)
 		}
 		return cfg.DaemonYAML
@@ -186,10 +207,10 @@ func (z *Zone) settings() string {
 	if slices.Contains(z.testbed.daemons.Zones, z.Name) {
 		fmt.Fprintf(&s, "local_zone: %s\n", z.Name)
 	}
-	if z.testbed.cfg.FreeRequests || len(z.testbed.cfg.Relay) > 0 {
+	if z.testbed.hasPricesFile() || len(z.testbed.cfg.Relay) > 0 {
 		s.WriteString("relay:\n")
 	}
-	if z.testbed.cfg.FreeRequests {
+	if z.testbed.hasPricesFile() {
 		fmt.Fprintf(&s, "  prices: %s\n", z.testbed.pricesFile())
 	}
 	for key, value := range z.testbed.cfg.Relay {
