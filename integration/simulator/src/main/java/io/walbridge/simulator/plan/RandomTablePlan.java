@@ -15,7 +15,6 @@ import io.walbridge.simulator.storage.StorageKind;
 import io.walbridge.simulator.workload.ProducerSpec;
 import org.apache.kafka.common.TopicPartition;
 
-import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 
