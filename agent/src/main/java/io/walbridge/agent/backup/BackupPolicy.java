@@ -25,31 +25,32 @@ final class BackupPolicy implements UploadPolicy {
     private final UploadRegistry registry;
     private final DirtyPartitions dirtyPartitions;
     private long lastRefreshNanos = System.nanoTime();
-    private boolean hasAppendsSinceRefresh = true;
+    private boolean mayHaveAppends = true;
 
     BackupPolicy(UploadRegistry registry, DirtyPartitions dirtyPartitions) {
-        this.dirtyPartitions = dirtyPartitions;
         this.registry = registry;
+        this.dirtyPartitions = dirtyPartitions;
     }
 
     @Override
     public void refresh(long nowNanos) {
         // After a move to another log directory, an append leaves no unread records in the log that the upload knows.
-        hasAppendsSinceRefresh |= !dirtyPartitions.isEmpty();
-        Duration interval = hasAppendsSinceRefresh ? REFRESH_INTERVAL : IDLE_REFRESH_INTERVAL;
+        mayHaveAppends |= !dirtyPartitions.isEmpty();
+        Duration interval = mayHaveAppends ? REFRESH_INTERVAL : IDLE_REFRESH_INTERVAL;
         if (nowNanos - lastRefreshNanos < interval.toNanos()) {
             registry.refreshIfChanged();
             return;
         }
         lastRefreshNanos = nowNanos;
-        hasAppendsSinceRefresh = false;
         registry.refresh();
+        // A partition that waits for a copy has no cursor, so its appends go unnoticed.
+        mayHaveAppends = registry.current().stream().anyMatch(upload -> upload.cursors().isEmpty());
     }
 
     @Override
     public void limitBacklog(Collection<UploadCursor> unread, long nowNanos) {
         if (!unread.isEmpty()) {
-            hasAppendsSinceRefresh = true;
+            mayHaveAppends = true;
         }
     }
 
