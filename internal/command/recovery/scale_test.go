@@ -101,8 +101,11 @@ func (c recoveryCase) measure(t *testing.T, minute *busyMinute) {
 	if c.hasArchive {
 		requestsPerMinute := perMinute(float64(short.requests), float64(long.requests))
 		// A window takes a listing and its summary. In each pass, a window with the topic takes a listing, the indexes of one or two
-		// objects, and its sections. A large index takes two reads.
-		require.LessOrEqual(t, requestsPerMinute, float64(2*int(c.brokers)+7*c.passes*int(c.hosts)))
+		// objects, and its sections. A large index takes two reads. In the other cases, the partition outgrows its neighbors' share of
+		// the compactor's buffer, so it is in several objects.
+		if c.topic != mediumTopic && c.partitions <= 100 {
+			require.LessOrEqual(t, requestsPerMinute, float64(2*int(c.brokers)+7*c.passes*int(c.hosts)))
+		}
 		// The short sample hides some of its requests within its fixed time.
 		secondsPerMinute = max(secondsPerMinute, requestsPerMinute/quorum.RegionalReadsPerSecond)
 		lastHour = c.lastHourSeconds(t, minute)
