@@ -28,11 +28,12 @@ linters:
     staticcheck:
       checks: [all, -QF*, -ST1000, -ST1003, -ST1016, -ST1020, -ST1021, -ST1022]
     depguard:
-      # Imports point one way: cmd -> internal, report -> server -> pool, backends. In lax mode, the longest matching prefix decides.
+      # Imports point one way: cmd -> command -> recovery, report -> client -> server -> pool, backends -> internal.
+      # In lax mode, the longest matching prefix decides.
       rules:
         product:
           list-mode: lax
-          files: ["${base-path}/{cmd,internal,report,server}/**", "!**/internal/sim/**", "!**/*test/*.go", "!$test"]
+          files: ["${base-path}/{client,cmd,command,internal,recovery,report,server}/**", "!**/internal/sim/**", "!**/*test/*.go", "!$test"]
           deny:
             - {pkg: testing, desc: the binary contains no test code}
             - {pkg: github.com/walbridge/walbridge/integration, desc: the binary contains no test code}
@@ -41,13 +42,13 @@ linters:
           list-mode: lax
           files: ["${base-path}/cmd/**", "!$test"]
           deny:
-            - {pkg: text/tabwriter, desc: cmd has only flags and wiring; render in internal or report}
-            - {pkg: text/template, desc: cmd has only flags and wiring; render in internal or report}
-            - {pkg: html/template, desc: cmd has only flags and wiring; render in internal or report}
-            - {pkg: google.golang.org/protobuf/encoding, desc: cmd has only flags and wiring; render in internal or report}
+            - {pkg: text/tabwriter, desc: cmd has only flags and wiring; render in command or report}
+            - {pkg: text/template, desc: cmd has only flags and wiring; render in command or report}
+            - {pkg: html/template, desc: cmd has only flags and wiring; render in command or report}
+            - {pkg: google.golang.org/protobuf/encoding, desc: cmd has only flags and wiring; render in command or report}
         flags:
           list-mode: lax
-          files: ["${base-path}/{internal,report,server}/**"]
+          files: ["${base-path}/{client,command,internal,recovery,report,server}/**"]
           deny:
             - {pkg: github.com/spf13, desc: only cmd defines commands and flags}
         report:
@@ -59,23 +60,28 @@ linters:
             - {pkg: github.com/walbridge/walbridge/backends, desc: the report needs no daemon and no bucket; it shares only their prices and models}
         commands:
           list-mode: lax
-          files: ["${base-path}/{internal,report}/**", "!**/internal/command/**"]
+          files: ["${base-path}/{client,recovery,report}/**"]
           deny:
-            - {pkg: github.com/walbridge/walbridge/internal/command, desc: the helpers and the report do not depend on a command}
+            - {pkg: github.com/walbridge/walbridge/command, desc: only cmd and other commands depend on a command}
+        clients:
+          list-mode: lax
+          files: ["${base-path}/client/**"]
+          deny:
+            - {pkg: github.com/walbridge/walbridge/recovery, desc: a client does not depend on its callers}
+            - {pkg: github.com/walbridge/walbridge/report, desc: a client does not depend on its callers}
+        helpers:
+          list-mode: lax
+          files: ["${base-path}/internal/**", "!$test"]
+          allow: [github.com/walbridge/walbridge/proto]
+          deny:
+            - {pkg: github.com/walbridge/walbridge, desc: a helper depends only on the generated messages}
         server-imports:
           list-mode: lax
-          files: ["${base-path}/server/**"]
-          allow:
-            - github.com/walbridge/walbridge/internal/backoff
-            - github.com/walbridge/walbridge/internal/feature
-            - github.com/walbridge/walbridge/internal/human
-            - github.com/walbridge/walbridge/internal/inputfile
-            - github.com/walbridge/walbridge/internal/shell
-            - github.com/walbridge/walbridge/internal/sim
-            - github.com/walbridge/walbridge/internal/sleep
-            - github.com/walbridge/walbridge/internal/topiclist
+          files: ["${base-path}/server/**", "!$test"]
           deny:
-            - {pkg: github.com/walbridge/walbridge/internal, desc: the daemon does not depend on the commands}
+            - {pkg: github.com/walbridge/walbridge/client, desc: the daemon does not depend on the commands}
+            - {pkg: github.com/walbridge/walbridge/command, desc: the daemon does not depend on the commands}
+            - {pkg: github.com/walbridge/walbridge/recovery, desc: the daemon does not depend on the commands}
             - {pkg: github.com/walbridge/walbridge/report, desc: the daemon does not depend on the commands}
         relay:
           list-mode: lax
@@ -84,12 +90,12 @@ linters:
             - {pkg: github.com/walbridge/walbridge/server/backup, desc: the relay and the shared write path work without the backup}
         backup:
           list-mode: lax
-          files: ["${base-path}/server/{backup,write,format}/**"]
+          files: ["${base-path}/server/{backup,write,format}/**", "${base-path}/recovery/**"]
           deny:
             - {pkg: github.com/walbridge/walbridge/server/relay, desc: the backup and the shared write path work without the relay}
         server:
           list-mode: lax
-          files: ["${base-path}/server/**", "!**/*test/*.go", "!$test"]
+          files: ["${base-path}/{recovery,server}/**", "!**/*test/*.go", "!$test"]
           allow: [github.com/walbridge/walbridge/backends/breaker, github.com/walbridge/walbridge/backends/quorum, github.com/walbridge/walbridge/backends/metered]
           deny:
             - {pkg: github.com/walbridge/walbridge/backends/, desc: the server depends on the Bucket interface; only cmd selects backends}

@@ -29,7 +29,7 @@ func backupYearsPart(t *trial) (rows []Row) {
 			Row{Name: backup.name + ".replay_heap_mib", Unit: "MiB", Note: backup.note},
 		)
 	}
-	return withAttributes(rows, runSimulations(t, "^TestTenYearsOfBackup$", "./internal/command/recovery"))
+	return withAttributes(rows, runSimulations(t, "^TestTenYearsOfBackup$", "./command/recovery"))
 }
 
 // withAttributes gives each row the value of the attribute with its name.

@@ -12,7 +12,7 @@ func scaleRecoveryPart(t *trial) (rows []Row) {
 		three = "3 brokers at 30 MB/s for 8 days"
 		kip   = "90 brokers at 30 MB/s for 7 days"
 	)
-	results := runSimulations(t, "^(TestBusyBrokers|TestManyPartitions)$", "./internal/command/recovery")
+	results := runSimulations(t, "^(TestBusyBrokers|TestManyPartitions)$", "./command/recovery")
 	times := map[string]string{
 		"small_replay_s":     three + ", 100 partitions each; a topic of 830 MB",
 		"small_restore_s":    "one broker of scale.small_replay_s",

@@ -20,8 +20,8 @@ import (
 	"github.com/walbridge/walbridge/backends/azure"
 	"github.com/walbridge/walbridge/backends/backendtest"
 	"github.com/walbridge/walbridge/backends/faulty"
+	"github.com/walbridge/walbridge/command/recovery/recoverytest"
 	"github.com/walbridge/walbridge/integration/harness/azurite"
-	"github.com/walbridge/walbridge/internal/command/recovery/recoverytest"
 )
 
 var within = backendtest.Within

@@ -10,7 +10,7 @@ import (
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/file"
 	"github.com/walbridge/walbridge/backends/file/filetest"
-	"github.com/walbridge/walbridge/internal/command/recovery/recoverytest"
+	"github.com/walbridge/walbridge/command/recovery/recoverytest"
 )
 
 // A file system does not throttle, but a soft NFS mount fails with EIO while its server is away.

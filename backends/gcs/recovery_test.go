@@ -11,7 +11,7 @@ import (
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/gcs"
 	"github.com/walbridge/walbridge/backends/gcs/gcstest"
-	"github.com/walbridge/walbridge/internal/command/recovery/recoverytest"
+	"github.com/walbridge/walbridge/command/recovery/recoverytest"
 )
 
 func TestConformanceOfRecovery(t *testing.T) {

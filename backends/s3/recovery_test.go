@@ -5,7 +5,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
-	"github.com/walbridge/walbridge/internal/command/recovery/recoverytest"
+	"github.com/walbridge/walbridge/command/recovery/recoverytest"
 )
 
 func TestConformanceOfRecovery(t *testing.T) {

@@ -19,8 +19,8 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/file/filetest"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/recovery/replay/replaytest"
 	"github.com/walbridge/walbridge/server/backup/catalog"
-	"github.com/walbridge/walbridge/server/backup/replay/replaytest"
 	"github.com/walbridge/walbridge/server/format/frame"
 )
 

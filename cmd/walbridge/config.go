@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walbridge/walbridge/backends/registry"
+	"github.com/walbridge/walbridge/command/daemonconfig"
 	"github.com/walbridge/walbridge/internal/console"
-	"github.com/walbridge/walbridge/internal/daemonconfig"
 	"github.com/walbridge/walbridge/internal/human"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/cost"

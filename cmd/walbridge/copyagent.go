@@ -3,7 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/walbridge/walbridge/internal/command/agentjar"
+	"github.com/walbridge/walbridge/command/agentjar"
 )
 
 func copyAgentCommand() *cobra.Command {

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/internal/command/doctor"
+	"github.com/walbridge/walbridge/command/doctor"
 	"github.com/walbridge/walbridge/internal/console"
 )
 

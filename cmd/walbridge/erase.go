@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walbridge/walbridge/backends/registry"
-	"github.com/walbridge/walbridge/internal/command/recovery"
+	"github.com/walbridge/walbridge/command/recovery"
 	"github.com/walbridge/walbridge/internal/console"
 )
 

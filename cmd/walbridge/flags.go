@@ -18,9 +18,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"google.golang.org/grpc"
 
+	"github.com/walbridge/walbridge/client/daemonclient"
+	"github.com/walbridge/walbridge/client/kafkaclient"
 	"github.com/walbridge/walbridge/internal/console"
-	"github.com/walbridge/walbridge/internal/daemonclient"
-	"github.com/walbridge/walbridge/internal/kafkaclient"
 	"github.com/walbridge/walbridge/report/plan"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walbridge/walbridge/internal/command/backupgc"
+	"github.com/walbridge/walbridge/command/backupgc"
 )
 
 type gcOptions struct {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/walbridge/walbridge/internal/command/backupgc"
+	"github.com/walbridge/walbridge/command/backupgc"
 )
 
 func TestGC(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 
-	"github.com/walbridge/walbridge/internal/command/zonesync"
+	"github.com/walbridge/walbridge/command/zonesync"
 	"github.com/walbridge/walbridge/report/exporter"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/daemon"

@@ -9,11 +9,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/walbridge/walbridge/internal/command/recovery"
+	"github.com/walbridge/walbridge/client/kafkaclient"
+	"github.com/walbridge/walbridge/command/recovery"
 	"github.com/walbridge/walbridge/internal/console"
-	"github.com/walbridge/walbridge/internal/kafkaclient"
 	"github.com/walbridge/walbridge/internal/shell"
-	"github.com/walbridge/walbridge/server/backup/replay"
+	"github.com/walbridge/walbridge/recovery/replay"
 )
 
 type replayOptions struct {

@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/internal/command/recovery"
+	"github.com/walbridge/walbridge/command/daemonconfig"
+	"github.com/walbridge/walbridge/command/recovery"
 	"github.com/walbridge/walbridge/internal/console"
-	"github.com/walbridge/walbridge/internal/daemonconfig"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )

@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/walbridge/walbridge/internal/agentclient"
+	"github.com/walbridge/walbridge/client/agentclient"
 	"github.com/walbridge/walbridge/internal/console"
 	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/report/ledger"

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walbridge/walbridge/internal/command/status"
-	"github.com/walbridge/walbridge/internal/daemonclient"
+	"github.com/walbridge/walbridge/client/daemonclient"
+	"github.com/walbridge/walbridge/command/status"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 

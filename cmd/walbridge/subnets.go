@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/walbridge/walbridge/client/subnets"
 	"github.com/walbridge/walbridge/internal/inputfile"
-	"github.com/walbridge/walbridge/internal/subnets"
 	"github.com/walbridge/walbridge/report/cluster"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/walbridge/walbridge/internal/command/zonesync"
-	"github.com/walbridge/walbridge/internal/subnets"
+	"github.com/walbridge/walbridge/client/subnets"
+	"github.com/walbridge/walbridge/command/zonesync"
 )
 
 // syncInterval is the time between two syncs.

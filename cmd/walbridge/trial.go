@@ -14,10 +14,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walbridge/walbridge/backends"
-	"github.com/walbridge/walbridge/internal/command/doctor"
-	"github.com/walbridge/walbridge/internal/command/trial"
+	"github.com/walbridge/walbridge/command/daemonconfig"
+	"github.com/walbridge/walbridge/command/doctor"
+	"github.com/walbridge/walbridge/command/trial"
 	"github.com/walbridge/walbridge/internal/console"
-	"github.com/walbridge/walbridge/internal/daemonconfig"
 	"github.com/walbridge/walbridge/internal/human"
 	"github.com/walbridge/walbridge/server/config"
 )

@@ -23,8 +23,8 @@ import (
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/registry"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
+	"github.com/walbridge/walbridge/command/trial"
 	"github.com/walbridge/walbridge/integration/harness/await"
-	"github.com/walbridge/walbridge/internal/command/trial"
 	"github.com/walbridge/walbridge/report/plan/relaycost"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/walbridge/walbridge/client/subnets"
 	"github.com/walbridge/walbridge/internal/console"
-	"github.com/walbridge/walbridge/internal/subnets"
 )
 
 type zonesOptions struct {

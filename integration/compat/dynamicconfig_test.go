@@ -16,10 +16,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
+	"github.com/walbridge/walbridge/client/agentclient"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
-	"github.com/walbridge/walbridge/internal/agentclient"
 )
 
 // TestDynamicConfigCannotRunCode attacks a broker as a user with AlterConfigs on the cluster and Write on one topic. The user

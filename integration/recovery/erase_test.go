@@ -21,12 +21,12 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/file"
 	"github.com/walbridge/walbridge/backends/registry"
+	"github.com/walbridge/walbridge/command/daemonconfig"
+	"github.com/walbridge/walbridge/command/recovery"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
-	"github.com/walbridge/walbridge/internal/command/recovery"
-	"github.com/walbridge/walbridge/internal/daemonconfig"
 	"github.com/walbridge/walbridge/server/config"
 )
 

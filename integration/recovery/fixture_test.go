@@ -27,7 +27,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
-	"github.com/walbridge/walbridge/server/backup/restore"
+	"github.com/walbridge/walbridge/recovery/restore"
 )
 
 const syncTopicsKey = "walbridge.backup.sync.topics"

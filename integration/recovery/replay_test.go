@@ -26,7 +26,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
-	"github.com/walbridge/walbridge/server/backup/replay/replaytest"
+	"github.com/walbridge/walbridge/recovery/replay/replaytest"
 )
 
 const (

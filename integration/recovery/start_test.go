@@ -26,7 +26,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
-	"github.com/walbridge/walbridge/server/backup/restore"
+	"github.com/walbridge/walbridge/recovery/restore"
 	"github.com/walbridge/walbridge/server/format/frame"
 )
 

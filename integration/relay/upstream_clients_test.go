@@ -24,13 +24,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/walbridge/walbridge/client/agentclient"
+	"github.com/walbridge/walbridge/command/recovery"
 	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
-	"github.com/walbridge/walbridge/internal/agentclient"
-	"github.com/walbridge/walbridge/internal/command/recovery"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 

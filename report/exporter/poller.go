@@ -12,8 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/walbridge/walbridge/internal/agentclient"
-	"github.com/walbridge/walbridge/internal/subnets"
+	"github.com/walbridge/walbridge/client/agentclient"
+	"github.com/walbridge/walbridge/client/subnets"
 	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/report/ledger"
 )

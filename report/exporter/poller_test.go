@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/walbridge/walbridge/client/subnets"
 	"github.com/walbridge/walbridge/integration/harness/fakekafka"
-	"github.com/walbridge/walbridge/internal/subnets"
 )
 
 func TestExporterWithoutAgent(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/walbridge/walbridge/internal/subnets"
+	"github.com/walbridge/walbridge/client/subnets"
 	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/report/library"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/walbridge/walbridge/internal/subnets"
+	"github.com/walbridge/walbridge/client/subnets"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/report/cluster"
 )

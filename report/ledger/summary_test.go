@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/walbridge/walbridge/internal/subnets"
+	"github.com/walbridge/walbridge/client/subnets"
 	"github.com/walbridge/walbridge/report/cluster"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/walbridge/walbridge/client/subnets"
 	"github.com/walbridge/walbridge/internal/feature"
-	"github.com/walbridge/walbridge/internal/subnets"
 	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/report/ledger"
 	"github.com/walbridge/walbridge/server/cost"

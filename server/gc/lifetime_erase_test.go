@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/walbridge/walbridge/server/backup/erase"
+	"github.com/walbridge/walbridge/recovery/erase"
 )
 
 // This file has the erasures of TestRandomLifetimes. They run beside the daemons, which know nothing of them.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/walbridge/walbridge/internal/command/trial/cooldown"
+	"github.com/walbridge/walbridge/command/trial/cooldown"
 	"github.com/walbridge/walbridge/internal/sleep"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/relay/health"

@@ -1,0 +1,254 @@
+package recovery
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/walbridge/walbridge/internal/human"
+	"github.com/walbridge/walbridge/internal/shell"
+	"github.com/walbridge/walbridge/recovery/replay"
+)
+
+// Replayed is the part of a [Report] that describes one target of a replay.
+type Replayed struct {
+	Topic string `json:"topic"`
+	// Deleted reports whether the stored topic had been deleted.
+	Deleted bool `json:"deleted,omitempty"`
+	// Error is why the topic was refused, or has failed.
+	Error string `json:"error,omitempty"`
+	// ReplacedID is the ID of the topic that the replay has deleted, or would delete, in order to create this one.
+	ReplacedID string `json:"replaced_id,omitempty"`
+	// Created is set if the replay has created the topic, or would create it.
+	Created *replay.Creation `json:"created,omitempty"`
+	// Partitions is in the order of the topic's elements of Report.Partitions, which have the offsets in the backup.
+	Partitions []ReplayedPartition `json:"partitions"`
+	// Retention is the topic's retention. It is nil if the replay has failed before it had a topic.
+	Retention *replay.Retention `json:"retention,omitempty"`
+	// Settings is nil if the backup lacks the topic's settings.
+	Settings *replay.Configuration `json:"settings,omitempty"`
+	// PendingCommand and LaterCommand apply the changes of those names in Settings.
+	PendingCommand string `json:"pending_command,omitempty"`
+	LaterCommand   string `json:"later_command,omitempty"`
+	// KeepCommand removes the limits of Retention. It is set only if the backup lacks the settings, and the topic has such limits.
+	KeepCommand string `json:"keep_command,omitempty"`
+
+	Groups []ReplayedGroup `json:"groups,omitempty"`
+	// GroupsTime is when the groups had their old offsets.
+	GroupsTime time.Time `json:"groups_time,omitzero"`
+	// UnknownGroups is the reason why the offsets of some groups are unknown, or empty.
+	UnknownGroups string `json:"unknown_groups,omitempty"`
+	// ResetCommand moves a consumer group to the start of the topic, so the group skips nothing. It is set once all records
+	// are produced, if the offsets of some groups are unknown.
+	ResetCommand string `json:"reset_command,omitempty"`
+
+	// replicas and storedReplicas are the replication factors of the topic and of the stored one. Either may be 0.
+	replicas, storedReplicas int
+}
+
+// ReplayedPartition counts the selected records of a partition.
+type ReplayedPartition struct {
+	Partition int32 `json:"partition"`
+	replay.Counts
+	// Resumed is how many of the records an earlier replay had written.
+	Resumed int64 `json:"resumed"`
+}
+
+// ReplayedGroup describes a consumer group of a replayed topic.
+type ReplayedGroup struct {
+	*replay.Group
+	// Command gives the group its new offsets. It is set if the replay has not done that, except in a dry run.
+	Command string `json:"command,omitempty"`
+}
+
+// replays returns the targets of a replay that has read the records.
+func (r *Report) replays() []*Replayed {
+	if r.Replay != nil {
+		return []*Replayed{r.Replay}
+	}
+	return r.Replays
+}
+
+// isUnfinished reports whether the topic lacks records, or a group may skip some.
+func (r *Replayed) isUnfinished() bool {
+	return r.Error != "" || slices.ContainsFunc(r.Groups, func(g ReplayedGroup) bool {
+		return g.State == replay.GroupRunning || g.State == replay.GroupFailed
+	})
+}
+
+// total returns the sums of all partitions.
+func (r *Replayed) total() (total ReplayedPartition) {
+	for _, p := range r.Partitions {
+		total.add(p)
+	}
+	return total
+}
+
+func (p *ReplayedPartition) add(other ReplayedPartition) {
+	p.Records += other.Records
+	p.Aborted += other.Aborted
+	p.Open += other.Open
+	p.OutsidePeriod += other.OutsidePeriod
+	p.Resumed += other.Resumed
+}
+
+// describeTopics adds the targets to the report, as far as they have come.
+func (r *replayRun) describeTopics() {
+	if !r.options.AllTopics {
+		r.report.Replay = r.describe(r.topics[0])
+		return
+	}
+	for _, t := range r.topics {
+		r.report.Replays = append(r.report.Replays, r.describe(t))
+	}
+	isOtherCluster := len(r.topics) > 0 && r.topics[0].stored.cluster.id != r.cluster.ID
+	if isOtherCluster {
+		r.report.SelectCommand = r.selectCommand()
+	}
+}
+
+func (r *replayRun) describe(t *replayedTopic) *Replayed {
+	target := t.target
+	replayed := &Replayed{
+		Topic: target.Name, Deleted: t.stored.IsDeleted, Created: target.Created, GroupsTime: t.stored.Groups.Time, UnknownGroups: unknownGroups(t.stored),
+		replicas: int(target.ReplicationFactor), storedReplicas: int(target.Original.Settings.GetReplicationFactor()),
+	}
+	if target.Created != nil {
+		replayed.replicas = int(target.Created.ReplicationFactor)
+		if target.Replaces {
+			replayed.ReplacedID = r.options.ReplacedIDs[len(r.options.ReplacedIDs)-1]
+		}
+	}
+	if err := r.withAdvice(t); err != nil {
+		replayed.Error = err.Error()
+	}
+	// The logs of a replaced topic follow those of the stored one, so an earlier replay has written the first ones.
+	described := map[int32]int64{}
+	for _, s := range t.scanned() {
+		resumed := min(target.Resumed(s.Partition)-described[s.Partition], s.Records)
+		described[s.Partition] += resumed
+		replayed.Partitions = append(replayed.Partitions, ReplayedPartition{Partition: s.Partition, Counts: s.Counts, Resumed: resumed})
+	}
+	if target.Configuration == nil {
+		return replayed
+	}
+
+	replayed.Retention = &target.Configuration.Retention
+	if target.Original.Settings != nil {
+		replayed.Settings = target.Configuration
+		replayed.PendingCommand = r.alterCommand(target.Name, target.Configuration.Pending)
+		replayed.LaterCommand = r.alterCommand(target.Name, target.Configuration.Later)
+	} else if !r.options.DryRun { // Without the stored settings, the report has only a command that loses nothing.
+		replayed.KeepCommand = r.alterCommand(target.Name, replayed.Retention.KeepChanges())
+	}
+	for _, group := range target.Groups {
+		described := ReplayedGroup{Group: group}
+		if group.State != replay.GroupSet && !r.options.DryRun {
+			described.Command = r.resetCommand(target.Name, group)
+		}
+		replayed.Groups = append(replayed.Groups, described)
+	}
+	if replayed.UnknownGroups != "" && target.IsComplete {
+		replayed.ResetCommand = fmt.Sprintf("kafka-consumer-groups.sh %s --group GROUP --topic %s --reset-offsets --to-earliest --execute",
+			r.options.ToolFlags, target.Name)
+	}
+	return replayed
+}
+
+// unknownGroups returns why the offsets of some of a topic's groups are unknown, or "".
+func unknownGroups(t storedTopic) string {
+	switch {
+	case t.Settings == nil && len(t.Groups.Offsets) == 0:
+		return "the backup has no offsets of groups"
+	case t.Groups.UnknownPartitions > 0:
+		return "no agent has reported " + human.Count(t.Groups.UnknownPartitions, "partition") + " of __consumer_offsets"
+	case t.Groups.Omitted > 0:
+		return human.Count(t.Groups.Omitted, "group") + " did not fit into the backup"
+	}
+	return ""
+}
+
+// withAdvice returns a target's error. If a client may have created the topic again, it adds the command that replaces that topic.
+func (r *replayRun) withAdvice(t *replayedTopic) error {
+	o, err := r.options, t.target.Err()
+	if errors.Is(err, replay.ErrNotBackedUp) {
+		return fmt.Errorf("%w. Stop its producers, and check with walbridge status that the cluster backs it up. Then run this command again", err)
+	}
+	refusal, isRefusal := errors.AsType[replay.Refusal](err)
+	isWholeTopic := t.target.Name == t.stored.Name && o.Partition < 0 && o.Period == replay.Period{}
+	if !isRefusal || !refusal.IsForeign || !isWholeTopic {
+		return err
+	}
+	flags := fmt.Sprintf("--cluster-id=%s --topic=%s --topic-id=%s --replace-topic-id=%s", shell.Word(t.stored.cluster.id), t.stored.Name,
+		t.stored.ID, strings.Join(append(slices.Clone(o.ReplacedIDs), t.target.ID.String()), ","))
+	if o.IncludeDeleted {
+		flags += " --include-deleted"
+	}
+	for _, name := range slices.Sorted(maps.Keys(o.LeaderEpochs)) {
+		flags += fmt.Sprintf(" --leader-epoch=%s=%d", name, o.LeaderEpochs[name])
+	}
+	return fmt.Errorf("%w\nIf a client has created %s again, stop all of the topic's producers and consumers. Then run this command, "+
+		"which deletes the new topic once the backup has all of its records, and replays the old records and then the new ones:\n"+
+		"  walbridge backup replay %s %s", err, t.target.Name, o.CommandFlags, flags)
+}
+
+// alterCommand returns the command that applies changes to a topic, or "" if there are none.
+func (r *replayRun) alterCommand(topic string, changes replay.Changes) string {
+	if changes.IsZero() {
+		return ""
+	}
+	command := fmt.Sprintf("kafka-configs.sh %s --alter --topic %s", r.options.ToolFlags, topic)
+	if len(changes.Set) > 0 {
+		command += " --add-config " + configList(changes.Set)
+	}
+	if len(changes.Delete) > 0 {
+		command += " --delete-config " + shell.Word(strings.Join(changes.Delete, ","))
+	}
+	return command
+}
+
+// configList returns the argument of --add-config.
+func configList(settings map[string]string) string {
+	var entries []string
+	for _, key := range slices.Sorted(maps.Keys(settings)) {
+		value := settings[key]
+		if strings.Contains(value, ",") {
+			value = "[" + value + "]"
+		}
+		entries = append(entries, key+"="+value)
+	}
+	return shell.Word(strings.Join(entries, ","))
+}
+
+// resetCommand returns the command that gives a group its new offsets. Kafka's tool cannot read them from a pipe.
+func (r *replayRun) resetCommand(topic string, group *replay.Group) string {
+	var rows []string
+	for _, partition := range slices.Sorted(maps.Keys(group.Offsets)) {
+		rows = append(rows, fmt.Sprintf("%s,%d,%d", topic, partition, group.Offsets[partition]))
+	}
+	return fmt.Sprintf(`csv=$(mktemp) && printf '%%s\n' %s >"$csv" && `+
+		`kafka-consumer-groups.sh %s --group=%s --reset-offsets --from-file "$csv" --execute`,
+		strings.Join(rows, " "), r.options.ToolFlags, shell.Word(group.Name))
+}
+
+// selectCommand returns the command that selects the replayed topics for the backup in the target cluster, or "".
+func (r *replayRun) selectCommand() string {
+	lists := map[string]string{}
+	for _, t := range r.topics {
+		key := "walbridge.backup.topics"
+		if t.stored.Settings.GetSynchronous() {
+			key = "walbridge.backup.sync.topics"
+		}
+		if !t.stored.IsDeselected() {
+			lists[key] = strings.TrimPrefix(lists[key]+","+regexp.QuoteMeta(t.target.Name), ",")
+		}
+	}
+	if len(lists) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("kafka-configs.sh %s --alter --entity-type brokers --entity-default --add-config %s", r.options.ToolFlags, configList(lists))
+}
