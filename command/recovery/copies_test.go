@@ -201,6 +201,15 @@ func TestWhichCopyAReplayTakes(t *testing.T) {
 			},
 			values: "a=1 b=1 b=2 b=3",
 		},
+		"a former leader's, whose successor knows an epoch's earlier start": {
+			prepare: func(s *replayScene) {
+				s.Epochs = []*framev1.EpochStart{{}, {Epoch: 1, StartOffset: 3}}
+				s.putCopy(1, "a=1 _ _ b=3")
+				s.Epochs = []*framev1.EpochStart{{}, {Epoch: 1, StartOffset: 1}}
+				s.lackCopy(time.Minute, 4)
+			},
+			values: "a=1 b=3",
+		},
 		"never mixed with the topic's own sections": {
 			prepare: func(s *replayScene) { s.storeValues(s.pins.Partitions[0], "own", "own"); s.putCopy(1, "_ b=1 c=1") }, values: "b=1 c=1",
 		},

@@ -111,15 +111,23 @@ func (l *Log) addFormerCopy(earlier, later *framev1.Pin) {
 	}
 }
 
-// fromSharedEpoch returns a pin without the leader epochs before the last one that a copy has too. Their logs agree up to that epoch,
-// but their histories need not: a replica that has fetched a compacted log knows an epoch only from its first surviving batch.
+// fromSharedEpoch returns a pin whose leader epochs begin with the last one that a copy has too, at the copy's offset. Their logs agree
+// up to that epoch, but their histories need not: a replica that has fetched a compacted log knows an epoch only from its first
+// surviving batch.
 func fromSharedEpoch(pin *framev1.Pin, stored []storedlog.Epoch) *framev1.Pin {
 	for i, recent := range slices.Backward(pin.GetRecentEpochs()) {
-		if slices.ContainsFunc(stored, func(e storedlog.Epoch) bool { return e.Epoch == recent.GetEpoch() }) {
-			pin = proto.CloneOf(pin)
-			pin.RecentEpochs = pin.RecentEpochs[i:]
-			break
+		shared := slices.IndexFunc(stored, func(e storedlog.Epoch) bool { return e.Epoch == recent.GetEpoch() })
+		if shared < 0 {
+			continue
 		}
+		pin = proto.CloneOf(pin)
+		epochs := pin.GetRecentEpochs()[i:]
+		epochs[0].StartOffset = stored[shared].Start
+		if len(epochs) > 1 { // A later leader may have truncated the log below that offset.
+			epochs[0].StartOffset = min(stored[shared].Start, epochs[1].GetStartOffset())
+		}
+		pin.RecentEpochs = epochs
+		break
 	}
 	return pin
 }
