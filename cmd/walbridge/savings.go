@@ -6,20 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/walbridge/walbridge/client/agentclient"
-	"github.com/walbridge/walbridge/internal/console"
+	"github.com/walbridge/walbridge/command/savings"
 	"github.com/walbridge/walbridge/report/cluster"
-	"github.com/walbridge/walbridge/report/ledger"
 	"github.com/walbridge/walbridge/report/plan"
 	"github.com/walbridge/walbridge/report/plan/relaycost"
 	"github.com/walbridge/walbridge/report/render"
@@ -174,20 +169,10 @@ func (o *savingsOptions) buildReport(ctx context.Context, stderr io.Writer) (*pl
 	}
 	described.Platform = cmp.Or(o.cloud.platform, described.Platform)
 
-	agents := ledger.Measurement{AccountingOff: map[int32]string{}}
-	addPoll := func(activity cluster.Activity) {
-		poll := agentclient.PollAccounts(ctx, kafka, slices.Collect(maps.Keys(described.Brokers)))
-		agents.AddPoll(ledger.Poll{
-			Accounts: poll.Accounts, WithoutAccount: poll.WithoutAccount, Cluster: described, Activity: activity, Subnets: o.subnets.Lookup,
-		})
-		maps.Copy(agents.AccountingOff, poll.AccountingOff)
-		agents.DescribeAgents(described)
-	}
-	addPoll(cluster.Activity{}) // The agents may translate the racks, from which the cloud is detected.
+	measurement := savings.Start(ctx, kafka, described, o.subnets.Lookup)
 	if err := o.subnets.check(described); err != nil {
 		return nil, err
 	}
-
 	cloud := o.cloud.prices(described)
 	cloud.Name = cmp.Or(cloud.Name, o.prices)
 	plan.OverridePrices(cloud, cmp.Or(cost.Class(o.bucketClass), cost.Zonal), overrides)
@@ -197,47 +182,12 @@ func (o *savingsOptions) buildReport(ctx context.Context, stderr io.Writer) (*pl
 	if err := plan.CompletePrices(cloud, described); err != nil {
 		return nil, exitError{exitUsage, err}
 	}
-
-	load, measureErr := o.measureLogs(ctx, kafka, stderr, addPoll)
-	if load.Duration == 0 {
-		return nil, measureErr
-	}
-	report := plan.NewReport(plan.Input{
-		Cluster:     described,
-		Load:        load,
-		Traffic:     &agents,
-		End:         time.Now(),
+	return measurement.Report(ctx, o.duration, stderr, plan.Input{
 		Cloud:       cloud,
 		Latencies:   &latencies,
 		BucketClass: cost.Class(o.bucketClass),
 		Assumed:     o.assumed,
 		Tools:       o.kafka.toolOptions(),
-	})
-	if measureErr != nil {
-		return report, fmt.Errorf("measurement ended after %v: %w", load.Duration.Round(time.Second), measureErr)
-	}
-	return report, nil
-}
-
-// measureLogs calls [cluster.Measure] and shows its progress. It calls onSample after each sample.
-func (o *savingsOptions) measureLogs(
-	ctx context.Context, kafka *kgo.Client, stderr io.Writer, onSample func(cluster.Activity),
-) (cluster.Load, error) {
-	start := time.Now()
-	var appendedBytes atomic.Int64
-	stopProgress := console.ShowProgress(stderr, func() string {
-		line := fmt.Sprintf("%v of %v measured", time.Since(start).Round(time.Second), o.duration)
-		if appendedBytes.Load() > 0 {
-			line += fmt.Sprintf(", %s appended", console.FormatBytes(appendedBytes.Load()))
-		}
-		return line
-	})
-	defer stopProgress()
-	return cluster.Measure(ctx, kafka, o.duration, func(activity cluster.Activity) {
-		onSample(activity)
-		for _, partition := range activity.Partitions {
-			appendedBytes.Add(int64(partition.Bytes))
-		}
 	})
 }
 
