@@ -1,6 +1,7 @@
 package backends
 
 import (
+	"errors"
 	"net/url"
 	"regexp"
 	"strings"
@@ -23,6 +24,26 @@ var secretPattern = regexp.MustCompile(`(?i)` + strings.Join([]string{
 	// The fragment, which can be the rest of a secret that contains a #.
 	`#(.+)`,
 }, "|"))
+
+// ErrPasswordInURL rejects a bucket URL for which [HasPassword] is true.
+var ErrPasswordInURL = errors.New("a bucket's URL and its endpoint must not have a user and a password; use the cloud's credential chain")
+
+var (
+	passwordPattern = regexp.MustCompile(`(://[^/:?#]*:).*@`)
+	// laterParameter can have an @ of its own, after the port of an endpoint.
+	laterParameter = regexp.MustCompile(`&[a-z_]+(\.[^=&]*)?=[^&]*`)
+)
+
+// HasPassword reports whether a bucket URL, or its endpoint, has user:password@. It operates on text, because a parser takes a password
+// with a delimiter for other parts of the URL, which errors then quote.
+func HasPassword(bucketURL string) bool {
+	return passwordPattern.MatchString(laterParameter.ReplaceAllStringFunc(bucketURL, func(parameter string) string {
+		if strings.Contains(parameter, "endpoint=") {
+			return parameter
+		}
+		return ""
+	}))
+}
 
 // encoded matches a character that is percent-encoded once or more, as in the URL of an endpoint within a bucket's URL.
 func encoded(hexadecimal string) string { return `%(?:25)*` + hexadecimal }
@@ -50,6 +71,9 @@ func Redact(text string) string {
 func RedactURL(bucketURL string) string {
 	if _, err := url.Parse(bucketURL); err != nil {
 		return "(not a URL)"
+	}
+	if HasPassword(bucketURL) {
+		bucketURL = passwordPattern.ReplaceAllString(bucketURL, "${1}"+mask+"@")
 	}
 	return Redact(bucketURL)
 }

@@ -60,6 +60,9 @@ func Parse(bucketURL string) (Location, error) {
 	if err != nil {
 		return Location{}, err
 	}
+	if backends.HasPassword(bucketURL) {
+		return Location{}, backends.ErrPasswordInURL
+	}
 	parse, ok := schemes[u.Scheme]
 	if !ok {
 		known := strings.Join(slices.Sorted(maps.Keys(schemes)), ", ")
