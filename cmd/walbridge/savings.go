@@ -80,7 +80,7 @@ those of the relay's buckets. They apply to zonal buckets, unless you pass --buc
 	flags.DurationVar(&o.duration, "for", 10*time.Minute, "how long to measure")
 	o.cloud.addFlag(cmd)
 	flags.StringVar(&o.prices, "prices", "", "YAML file with price overrides")
-	flags.StringVar(&o.bucketClass, "bucket-class", "", "buckets for the relay: zonal or regional (default: compare both)")
+	flags.StringVar(&o.bucketClass, "bucket-class", "", "buckets to recommend for the relay: zonal or regional (default: either)")
 	flags.StringVar(&o.latencies, "latencies", "", "output of walbridge trial --output json, with the latencies of your buckets")
 	flags.IntVar(&o.assumed.BatchSize, "batch-size", 0, fmt.Sprintf(
 		"mean size of a record batch after compression, in bytes (default: from the agents, or %d)", costmodel.DefaultBatchSize))

@@ -29,7 +29,7 @@ func (f *subnetsFlag) Type() string { return "list" }
 func (f *subnetsFlag) Set(text string) (err error) {
 	f.text = text
 	if text != "" && !strings.Contains(text, "=") {
-		content, readErr := inputfile.Read(text, inputfile.Settings)
+		content, readErr := inputfile.ReadText(text, inputfile.Settings)
 		if readErr != nil {
 			return fmt.Errorf("it is not SUBNET=ZONE, such as 10.0.0.0/20=us-east-1a, nor a file: %w", readErr)
 		}

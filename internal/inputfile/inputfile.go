@@ -3,10 +3,14 @@
 package inputfile
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // Limit is the maximum size of a kind of file, in bytes.
@@ -38,6 +42,16 @@ func Read(path string, limit Limit) ([]byte, error) {
 	}
 	defer file.Close()
 	return io.ReadAll(NewReader(file, path, limit))
+}
+
+// ReadText is like [Read], and returns UTF-8 with Unix line endings. Windows writes a byte order mark, and its shell also UTF-16.
+func ReadText(path string, limit Limit) ([]byte, error) {
+	content, err := Read(path, limit)
+	if err != nil {
+		return nil, err
+	}
+	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), content)
+	return bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), err
 }
 
 // ReadIn is like [Read], for a file in a directory.

@@ -31,7 +31,7 @@ func JSON(w io.Writer, r *plan.Report) error {
 // Load reads a file that [JSON] has written. Its errors include the path.
 func Load(path string) (*plan.Report, error) {
 	const remedy = "create the file with walbridge savings --output json"
-	content, err := inputfile.Read(path, inputfile.Large)
+	content, err := inputfile.ReadText(path, inputfile.Large)
 	if err != nil {
 		return nil, err
 	}

@@ -26,7 +26,7 @@ const (
 // Load reads and validates a file, with overrides from the environment. The error has one line per invalid key, with
 // its position and valid values. checkZone must validate a bucket URL without I/O.
 func Load(path string, checkZone func(zoneURL string) error) (*Config, error) {
-	b, err := inputfile.Read(path, inputfile.YAML)
+	b, err := inputfile.ReadText(path, inputfile.YAML)
 	if err != nil {
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
@@ -79,6 +79,11 @@ func Parse(path string, b []byte, environ []string, checkZone func(zoneURL strin
 func (c *Config) foldCase() {
 	c.Log.Level = strings.ToLower(c.Log.Level)
 	c.Log.Format = strings.ToLower(c.Log.Format)
+	for _, address := range []*string{&c.Listen, &c.AdminListen} {
+		if scheme, path, hasScheme := strings.Cut(*address, ":"); hasScheme && strings.EqualFold(scheme, "unix") {
+			*address = "unix:" + path
+		}
+	}
 	for _, z := range c.Zones {
 		if strings.EqualFold(z.Name, c.LocalZone) {
 			c.LocalZone = z.Name

@@ -13,7 +13,7 @@ func Reference() string {
 <!-- Generated from server/config/keys.go by: WALBRIDGE_WRITE=1 go test -run TestReferences ./cmd/walbridge -->
 
 The daemon reads one YAML file, by default /etc/walbridge/walbridge.yaml. Unknown keys, missing units and conflicting
-values are errors. Sizes are integers with the unit B, KiB, MiB or GiB. Durations use ms, s, m or h.
+values are errors. Sizes are integers with the unit B, KiB, MiB or GiB. Durations use ms, s, m or h, in lower case.
 YAML tags, anchors and aliases are not supported.
 To validate a file without starting the daemon, run ` + "`walbridge config check FILE`" + `.
 

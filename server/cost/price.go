@@ -150,7 +150,7 @@ func (p Prices) assumeMissing(reference Prices) {
 // Replace overrides prices with those in a YAML file, which has lines such as "cross_az_gb: 0.015". Its errors include
 // the path. After an error, some of the prices may have been replaced.
 func (p Prices) Replace(path string) error {
-	content, err := inputfile.Read(path, inputfile.YAML)
+	content, err := inputfile.ReadText(path, inputfile.YAML)
 	if err != nil {
 		return err
 	}

@@ -36,7 +36,7 @@ type TrialConditions struct {
 
 // Load reads and validates a file. Its errors include the path.
 func (l *Latencies) Load(path string) error {
-	content, err := inputfile.Read(path, inputfile.Settings)
+	content, err := inputfile.ReadText(path, inputfile.Settings)
 	if err != nil {
 		return err
 	}
