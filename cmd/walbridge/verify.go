@@ -9,7 +9,6 @@ import (
 
 	"github.com/walbridge/walbridge/command/recovery"
 	"github.com/walbridge/walbridge/internal/console"
-	"github.com/walbridge/walbridge/internal/human"
 )
 
 // listOptions are the flags of list and verify.
@@ -59,7 +58,7 @@ Exit codes: 0 complete, 1 unreadable buckets or no such topic, 3 incomplete or s
 			}
 			topics, err := listing.Verify()
 			if err == nil {
-				result := fmt.Sprintf("OK: the backup of %s is complete. Searched %s.", human.Count(topics, "topic"), listing.Buckets)
+				result := fmt.Sprintf("OK: %s. Searched %s.", listing.Summary(topics), listing.Buckets)
 				return o.printLastLine(cmd.OutOrStdout(), result)
 			}
 			err = fmt.Errorf("%w. Searched %s", err, listing.Buckets)

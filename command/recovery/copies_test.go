@@ -100,6 +100,18 @@ func TestReplayOfACompactedTopic(t *testing.T) {
 	require.Len(t, s.targetRecords(), 4)
 }
 
+// A deselected topic has no stored settings.
+func TestATableWithoutSettingsDoesNotExpire(t *testing.T) {
+	s := newTableScene(t)
+	s.putCopy(1, "a=1 b=1")
+	s.pins.Partitions[0].Settings = nil
+
+	text := s.replayOK()
+
+	require.Equal(t, map[string]string{"retention.ms": "-1"}, s.targetOverrides())
+	require.Contains(t, text, "no replayed record expires by age")
+}
+
 func TestReplayIntoAnExistingCompactedTopic(t *testing.T) {
 	for log, refusal := range map[string]string{"a=1 b=": "", "a=1 keyless": "would reject the records without a key"} {
 		s := newTableScene(t)
@@ -253,6 +265,9 @@ func TestListShowsACopyInProgress(t *testing.T) {
 	require.False(t, listing.Topics[0].Complete)
 	require.Regexp(t, `orders .* copying`, text.String())
 	require.Contains(t, text.String(), "the copy of 1 compacted partition is not complete yet")
+	topics, err := listing.Verify()
+	require.NoError(t, err)
+	require.Equal(t, "the backup of 0 topics is complete, and that of 1 compacted topic is still being copied", listing.Summary(topics))
 }
 
 func TestSinceIsRefusedForATable(t *testing.T) {

@@ -176,6 +176,8 @@ func (t ListedTopic) hasLoss() bool {
 	return (len(t.Incomplete) > 0 || t.Ineligible) && t.needsBackup()
 }
 
+func (t ListedTopic) isCopying() bool { return len(t.Copying) > 0 && t.needsBackup() }
+
 // ErrAtRisk is the error of a backup that is incomplete or has stopped.
 var ErrAtRisk = errors.New("records are or may be missing from the backup")
 
@@ -207,6 +209,21 @@ func (l *Listing) Verify() (topics int, err error) {
 	return topics, nil
 }
 
+// Summary describes the topics that [Listing.Verify] has counted.
+func (l *Listing) Summary(topics int) string {
+	copying := 0
+	for _, topic := range l.Topics {
+		if topic.isCopying() {
+			copying++
+		}
+	}
+	summary := fmt.Sprintf("the backup of %s is complete", human.Count(topics-copying, "topic"))
+	if copying > 0 {
+		summary += fmt.Sprintf(", and that of %s is still being copied", human.Count(copying, "compacted topic"))
+	}
+	return summary
+}
+
 // WriteText writes one row for each topic, and then the losses.
 func (l *Listing) WriteText(w io.Writer) error {
 	if len(l.Topics) == 0 {
@@ -224,7 +241,7 @@ func (l *Listing) WriteText(w io.Writer) error {
 		if !topic.Expired {
 			topic.writeWholeFrom(&notes)
 		}
-		if len(topic.Copying) > 0 && topic.needsBackup() {
+		if topic.isCopying() {
 			fmt.Fprintf(&notes, "WARNING: %s: the copy of %s is not complete yet; until then, a replay returns an earlier table, or none\n",
 				topic.Topic, human.Count(len(topic.Copying), "compacted partition"))
 		}

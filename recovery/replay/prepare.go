@@ -131,6 +131,8 @@ func (c *Cluster) create(ctx context.Context, t *Target) error {
 		if err := s.chooseWanted(t.Original, validate); err != nil {
 			return fmt.Errorf("create topic %s: %w", t.Name, err)
 		}
+	} else if all := t.records(); all.records > 0 && !all.needsHistory {
+		s.wanted = map[string]string{retentionMsKey: "-1"} // The topic was compacted, so its oldest records can be current.
 	}
 
 	conflicts := findConflicts(s.with(s.wanted), t.records(), time.Now())
