@@ -6,6 +6,8 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.sun.management.ThreadMXBean;
+import io.walbridge.agent.broker.FakeBroker;
+import io.walbridge.agent.broker.LeaderPartition;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
@@ -19,8 +21,10 @@ import java.util.stream.Stream;
 
 @Timeout(60)
 class DirtyPartitionsTest {
+    private static final LeaderPartition LEADER = new FakeBroker.FakeLeader(new FakeBroker().create("t", 0), 0);
+
     private final DirtyPartitions dirty = new DirtyPartitions();
-    private final List<UploadCursor> partitions = Stream.generate(() -> new UploadCursor(null, new TreeMap<>(), dirty, 0)).limit(1000).toList();
+    private final List<UploadCursor> partitions = Stream.generate(() -> new UploadCursor(LEADER, new TreeMap<>(), dirty, 0)).limit(1000).toList();
 
     private Set<UploadCursor> drain() {
         Set<UploadCursor> drained = new HashSet<>();

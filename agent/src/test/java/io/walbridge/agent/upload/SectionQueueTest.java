@@ -6,6 +6,8 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import io.walbridge.agent.broker.FakeBroker;
+import io.walbridge.agent.broker.LeaderPartition;
 import io.walbridge.agent.broker.RecordBatches;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -18,6 +20,8 @@ import java.util.stream.Stream;
 
 @Timeout(60)
 class SectionQueueTest {
+    private static final LeaderPartition LEADER = new FakeBroker.FakeLeader(new FakeBroker().create("t", 0), 0);
+
     private final SectionQueue queue = new SectionQueue(10);
 
     @Test
@@ -66,7 +70,7 @@ class SectionQueueTest {
     }
 
     private static PendingSection section(int bytes) {
-        UploadCursor partition = new UploadCursor(null, new TreeMap<>(), new DirtyPartitions(), 0);
+        UploadCursor partition = new UploadCursor(LEADER, new TreeMap<>(), new DirtyPartitions(), 0);
         return new PendingSection(partition, 0, new RecordBatches.Run(ByteBuffer.allocate(bytes), 0, 0, 0, 0, 1), 0, null,
                 bytes);
     }
