@@ -65,6 +65,8 @@ func ListUpTo(limit int, names []string) string {
 var (
 	// requestIDs matches the part of an error from S3 that differs between requests.
 	requestIDs = regexp.MustCompile(`(RequestID|HostID): [^,]*, `)
+	// responseStatus matches the AWS SDK's words for a response's status, which the error code follows.
+	responseStatus = regexp.MustCompile(`(?:\w+, )?https response error StatusCode: `)
 	// zoneErrors matches the end of a quorum's error, which lists each zone's error. Its first group is the first zone's error.
 	zoneErrors = regexp.MustCompile(` \((zone .*?)(; zone .*)?\)$`)
 )
@@ -78,6 +80,7 @@ func WithoutRequestIDs(text string) string { return requestIDs.ReplaceAllString(
 func ShortError(chain string) string {
 	const minExplanationWords = 4
 	chain = zoneErrors.ReplaceAllString(WithoutRequestIDs(chain), ": $1")
+	chain = responseStatus.ReplaceAllString(chain, "HTTP status ")
 	parts := strings.Split(chain, ": ")
 	var kept []string
 	for i, part := range parts {

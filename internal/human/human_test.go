@@ -36,6 +36,8 @@ func TestShortError(t *testing.T) {
 	require.Equal(t, "denied", ShortError("denied"))
 	const cause = "file: append /srv/a/b: its directory does not exist: "
 	require.Equal(t, "claim: its directory does not exist: ENOENT", ShortError("claim: zone a: "+cause+"zone b: "+cause+"ENOENT"))
+	const fromSDK = "append: operation error S3: PutObject, https response error StatusCode: 403, RequestID: 1, HostID: , AccessDenied: Access Denied"
+	require.Equal(t, "append: HTTP status 403, AccessDenied: Access Denied", ShortError(fromSDK))
 	const denied = "api error from the store, RequestID: 1, HostID: x, Forbidden"
 	require.Equal(t, "denied: api error from the store, Forbidden", ShortError("denied (zone a: "+denied+"; zone b: "+denied+")"))
 }
