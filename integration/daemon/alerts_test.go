@@ -91,7 +91,7 @@ func alertCases(t *testing.T) []alertCase {
 		{
 			name: "an earlier agent cannot back up a compacted topic", hosts: 1, isAsynchronous: true,
 			begin: func(h *monitoredHost) { h.isCompacted.Store(true) },
-			alert: "WalbridgeBackupUnavailable", remedy: "remove it from the backup's lists of topics",
+			alert: "WalbridgeBackupUnavailable", remedy: "upgrade the agent",
 			end: func(h *monitoredHost) { h.isCompacted.Store(false) },
 		},
 		{
