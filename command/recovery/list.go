@@ -309,7 +309,7 @@ func (l *Listing) table() *console.Table {
 			state = "deselected"
 		case topic.Ineligible:
 			state = "NO BACKUP"
-		case !topic.Complete && len(topic.Incomplete) == 0 && topic.needsBackup() && !topic.Stopped:
+		case topic.isCopying() && !topic.hasLoss() && !topic.Stopped:
 			state = "copying"
 		case !topic.Complete:
 			state = "INCOMPLETE"
