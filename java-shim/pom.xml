@@ -32,7 +32,7 @@
     <!-- grpc-netty-shaded would tie Netty's security fixes to gRPC's releases. -->
     <netty.version>4.2.22.Final</netty.version>
     <protobuf.version>4.37.1</protobuf.version>
-    <bytebuddy.version>1.18.18</bytebuddy.version>
+    <bytebuddy.version>1.18.17</bytebuddy.version>
     <junit.version>6.1.3</junit.version>
     <slf4j.version>2.0.20</slf4j.version>
 
