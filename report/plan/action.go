@@ -40,7 +40,8 @@ type Action struct {
 	Condition string `json:"condition,omitempty"`
 	// Owners are the printable names of those who must take the steps: [Operators], and applications by falling saving.
 	Owners []string `json:"owners"`
-	// Topics and Applications each divide the saving, and are ordered by falling saving.
+	// Topics and Applications each divide the saving, and are ordered by falling saving. A part is negative if the action
+	// raises that cost.
 	Topics       []TopicSaving       `json:"topics"`
 	Applications []ApplicationSaving `json:"applications"`
 	// Caveats are sentences about the disadvantages of the action, and about what to check first. A caveat can end with a

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/walbridge/walbridge/internal/feature"
@@ -74,7 +75,7 @@ func (p *plan) add(action Action, result *state) {
 
 	for _, topic := range slices.Sorted(maps.Keys(before.topics)) {
 		saved := before.topics[topic].total().dollars - after.topics[topic].total().dollars
-		if saved >= halfCent {
+		if math.Abs(saved) >= halfCent {
 			action.Topics = append(action.Topics, TopicSaving{Name: topic, Saved: saved})
 		}
 	}
@@ -82,7 +83,7 @@ func (p *plan) add(action Action, result *state) {
 
 	for _, application := range slices.SortedFunc(maps.Keys(before.applications), ledger.Application.Compare) {
 		saved := before.applications[application].total().dollars - after.applications[application].total().dollars
-		if saved >= halfCent {
+		if math.Abs(saved) >= halfCent {
 			action.Applications = append(action.Applications, ApplicationSaving{Application: application, Saved: saved})
 		}
 	}

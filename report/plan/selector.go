@@ -25,14 +25,20 @@ func proposeSelector(s *state) (Action, *state) {
 
 	compacted := namedCosts{}
 	needingRack := namedCosts{}
-	for _, f := range next.flows {
+	misdirected := namedCosts{}
+	for i, f := range next.flows {
 		switch {
 		case !f.isListedConsumer():
+		case f.HasWrongRack() && f.BrokerZone != s.flows[i].BrokerZone:
+			misdirected.add(f.peerName(), next.flowCost(f))
 		case s.cluster.Topics[f.Topic].IsCompacted:
 			compacted.add(f.Topic, next.flowCost(f))
 		case !f.isRedirectable && !f.ignoresRack && f.Rack == "":
 			needingRack.add(f.peerName(), next.flowCost(f))
 		}
+	}
+	if misdirected.total() >= halfCent {
+		action.addCaveat("First correct the client.rack of %v. The selector follows a wrong rack too, which can raise the cost.", misdirected)
 	}
 	if compacted.total() >= halfCent {
 		action.addCaveat("The saving does not include %v. %s", compacted, compactedTopicsRule)

@@ -75,3 +75,27 @@ func TestSelectorNamesWhomItExcludes(t *testing.T) {
 	require.InDelta(t, 180, broad.Saved, 0.01)
 	require.Contains(t, fmt.Sprint(broad.Caveats), "exclude consumer, consumer-search,")
 }
+
+// The consumer in zone c sets the rack a. It reads a third of its records in its own zone today, and none with the selector.
+func TestSharesIncludeARisingCost(t *testing.T) {
+	env := example{consumed: func(e *walbridgev1.TrafficEntry) {
+		if e.GetZone() == "c" {
+			e.Topic = "u"
+			e.ClientId = "misplaced"
+			e.Rack = "a"
+		}
+	}}.environment()
+	for _, p := range env.cluster.Partitions {
+		p.Topic = "u"
+		env.cluster.Partitions = append(env.cluster.Partitions, p)
+	}
+	selector := newBill(env).action(KindSelector)
+
+	require.InDelta(t, 270, selector.Saved, 0.01)
+	require.Len(t, selector.Applications, 2)
+	require.Len(t, selector.Topics, 2)
+	for i, want := range []float64{360, -90} {
+		require.InDelta(t, want, selector.Applications[i].Saved, 0.01)
+		require.InDelta(t, want, selector.Topics[i].Saved, 0.01)
+	}
+}

@@ -23,6 +23,8 @@ type example struct {
 	platform    cluster.Platform
 	bucketClass cost.Class
 	topics      []exampleTopic
+	// racks has the client.rack that all instances of a consumer set, by the consumer's name.
+	racks map[string]string
 }
 
 type exampleTopic struct {
@@ -101,6 +103,9 @@ func (e example) report(t *testing.T) *plan.Report {
 			load.Flows = append(load.Flows, flow)
 			activity.Partitions = append(activity.Partitions, topic.activity(flow))
 			second[id].Entries = append(second[id].Entries, topic.entries(zone, flow.Bytes)...)
+		}
+		for _, entry := range second[id].Entries {
+			entry.Rack = e.racks[entry.ClientId]
 		}
 	}
 

@@ -2,6 +2,7 @@ package render_test
 
 import (
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -48,6 +49,16 @@ func TestBlocksOfStepsAreShellScripts(t *testing.T) {
 		}
 		require.Equal(t, commands, calls)
 	}
+}
+
+// The selector sends every instance of billing to the zone of its rack, although only one of them runs there.
+func TestWrongRackNeedsAChange(t *testing.T) {
+	e := shop()
+	e.hasAgents = true
+	e.racks = map[string]string{"billing": zones[0]}
+	text := strings.Join(strings.Fields(rendered(t, "text", e.report(t))), " ")
+	require.Contains(t, text, "which need no change: analytics, archiver, indexer, recommender.")
+	require.Contains(t, text, "First correct the client.rack of billing.")
 }
 
 // An interactive zsh has no comments by default, and the page shows prose without them.

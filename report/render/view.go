@@ -257,6 +257,8 @@ type actionView struct {
 	Number int
 	// RelayOptions has the ways to run the relay, if this action enables the relay and there is a choice.
 	RelayOptions []plan.RelayOption
+	// wrongRacks has the consumers with a wrong rack, if this action redirects consumers.
+	wrongRacks []plan.WrongRack
 }
 
 // Actions returns the actions in their order.
@@ -266,6 +268,9 @@ func (v view) Actions() []actionView {
 		each := actionView{Action: action, Number: i + 1}
 		if action.Kind == plan.KindRelay && len(v.Bill.RelayOptions) > 1 {
 			each.RelayOptions = v.Bill.RelayOptions
+		}
+		if action.Kind == plan.KindSelector || action.Kind == plan.KindClientRack {
+			each.wrongRacks = v.Bill.WrongRacks
 		}
 		actions = append(actions, each)
 	}
@@ -340,7 +345,8 @@ func (a actionView) AlsoAffected() string {
 	var names []string
 	for _, party := range a.Affected {
 		name := party.Application.String()
-		if !slices.Contains(a.Owners, name) && !slices.Contains(names, name) {
+		hasWrongRack := slices.ContainsFunc(a.wrongRacks, func(wrong plan.WrongRack) bool { return wrong.Application == party.Application })
+		if !hasWrongRack && !slices.Contains(a.Owners, name) && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}
