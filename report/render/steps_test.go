@@ -8,12 +8,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/internal/shell/shelltest"
+	"github.com/walbridge/walbridge/report/cluster"
 	"github.com/walbridge/walbridge/report/ledger"
 	"github.com/walbridge/walbridge/report/plan"
 )
 
-// stepsBlock matches the indented lines below the heading of an action's steps or undo.
-var stepsBlock = regexp.MustCompile(`(?m)^(?:Steps|Undo):\n((?: .*\n)+)`)
+// stepsBlock matches the indented lines below a heading of an action's steps or undo.
+var stepsBlock = regexp.MustCompile(`(?m)^(?:Steps|Undo|Only after those steps are done):\n((?: .*\n)+)`)
 
 func TestBlocksOfStepsAreShellScripts(t *testing.T) {
 	for _, hasAgents := range []bool{false, true} {
@@ -42,12 +43,24 @@ func TestBlocksOfStepsAreShellScripts(t *testing.T) {
 		}
 		blocks := stepsBlock.FindAllStringSubmatch(rendered(t, "text", r), -1)
 		require.NotEmpty(t, blocks)
-		require.Len(t, blocks, 2*len(r.Bill.Actions))
+		require.GreaterOrEqual(t, len(blocks), 2*len(r.Bill.Actions))
 		calls := 0
 		for _, block := range blocks {
 			calls += shelltest.Run(t, block[1])
 		}
 		require.Equal(t, commands, calls)
+	}
+}
+
+// Pasting a block must not enable the relay before the producers are tuned and the daemons run.
+func TestNoBlockRunsACommandAfterAManualStep(t *testing.T) {
+	e := shop()
+	e.hasAgents = true
+	text := rendered(t, "text", e.report(t))
+	require.Regexp(t, `(?s)# producer .*`+cluster.RelayKey+"=true", text)
+	for _, block := range stepsBlock.FindAllStringSubmatch(text, -1) {
+		_, afterManualStep, _ := strings.Cut(block[1], "#")
+		require.Zero(t, shelltest.Run(t, "#"+afterManualStep), block[0])
 	}
 }
 

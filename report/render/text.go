@@ -131,10 +131,14 @@ func (t *textWriter) writeAction(action actionView) {
 	t.table(rows)
 }
 
-// writeSteps writes a block that is a valid shell script. Everything but the commands is a comment.
+// writeSteps writes blocks that are valid shell scripts. Everything but the commands is a comment. A command that follows a manual
+// step starts a new block, because a shell would not wait for that step.
 func (t *textWriter) writeSteps(heading string, steps []plan.Step) {
 	t.line(heading)
-	for _, step := range steps {
+	for i, step := range steps {
+		if i > 0 && step.Command != "" && steps[i-1].Command == "" {
+			t.line("Only after those steps are done:")
+		}
 		switch {
 		case step.Command != "":
 			t.command(step.Command)
