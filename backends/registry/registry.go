@@ -41,8 +41,6 @@ type Location struct {
 	ZoneID string
 	// Region is the region parameter of an S3 URL.
 	Region string
-	// IsThirdParty is set for an S3-compatible server outside AWS. Its Region and ZoneID say nothing about its prices.
-	IsThirdParty bool
 	// Regional reports whether the bucket is known to span a region. It is false for a gs:// URL without a mode.
 	Regional bool
 
@@ -52,6 +50,14 @@ type Location struct {
 	checkRoute backends.RouteCheck
 	// endpoint returns the URL of the bucket's server. It is nil for a file system.
 	endpoint func(context.Context) (*url.URL, error)
+	// isThirdParty is nil unless the URL's scheme is s3.
+	isThirdParty func(context.Context) bool
+}
+
+// IsThirdParty reports whether the URL or the host's AWS configuration names an S3-compatible server outside AWS. Region and ZoneID
+// then say nothing about the bucket's prices.
+func (l Location) IsThirdParty(ctx context.Context) bool {
+	return l.isThirdParty != nil && l.isThirdParty(ctx)
 }
 
 // Parse validates a bucket URL without I/O. The error may contain secrets from the URL; see [backends.RedactError].
@@ -107,11 +113,10 @@ func parseFile(bucketURL string) (Location, error) {
 func parseS3(bucketURL string) (Location, error) {
 	options, err := s3.ParseURL(bucketURL)
 	location := Location{
-		Caps:         backends.Caps{Appends: 1, MaxAppend: maxAppend, Zonal: options.ZoneID() != ""},
-		ZoneID:       options.ZoneID(),
-		Region:       options.Region,
-		Regional:     options.ZoneID() == "",
-		IsThirdParty: options.HasCustomEndpoint(),
+		Caps:     backends.Caps{Appends: 1, MaxAppend: maxAppend, Zonal: options.ZoneID() != ""},
+		ZoneID:   options.ZoneID(),
+		Region:   options.Region,
+		Regional: options.ZoneID() == "",
 		open: func(ctx context.Context, logger *slog.Logger) (backends.Bucket, error) {
 			withLogger := options
 			withLogger.Logger = logger
@@ -120,8 +125,11 @@ func parseS3(bucketURL string) (Location, error) {
 		endpoint: func(ctx context.Context) (*url.URL, error) {
 			return s3.ResolveEndpoint(ctx, options)
 		},
+		isThirdParty: func(ctx context.Context) bool {
+			return s3.IsThirdParty(ctx, options)
+		},
 	}
-	if !location.IsThirdParty {
+	if !options.HasCustomEndpoint() {
 		location.checkRoute = func(ctx context.Context) backends.Route {
 			return s3.CheckRoute(ctx, options)
 		}

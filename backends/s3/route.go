@@ -35,6 +35,15 @@ func ResolveEndpoint(ctx context.Context, o Options) (*url.URL, error) {
 	return resolveEndpoint(ctx, o, cfg)
 }
 
+// IsThirdParty reports whether the bucket is on a server outside AWS. Without o.Endpoint, the SDK takes the endpoint from
+// AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL or the shared configuration. An invalid configuration names no endpoint.
+func IsThirdParty(ctx context.Context, o Options) bool {
+	if cfg, err := loadConfig(ctx, o); err == nil {
+		o.Endpoint = aws.ToString(s3.NewFromConfig(cfg, o.applyEndpoint).Options().BaseEndpoint)
+	}
+	return o.HasCustomEndpoint()
+}
+
 func resolveEndpoint(ctx context.Context, o Options, cfg aws.Config) (*url.URL, error) {
 	client := s3.NewFromConfig(cfg, o.applyEndpoint).Options()
 	endpoint, err := client.EndpointResolverV2.ResolveEndpoint(ctx, s3.EndpointParameters{

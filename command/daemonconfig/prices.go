@@ -1,6 +1,7 @@
 package daemonconfig
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -52,7 +53,7 @@ func Prices(c *config.Config) (cost.Storage, error) {
 
 // findCloud returns the price list for a bucket, or the zero Cloud if no list applies.
 func findCloud(priceLists cost.List, location registry.Location) (cost.Cloud, error) {
-	if location.IsThirdParty {
+	if location.IsThirdParty(context.Background()) {
 		return cost.Cloud{}, nil
 	}
 	if location.Cloud != "" {

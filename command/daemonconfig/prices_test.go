@@ -63,3 +63,27 @@ func TestPrices(t *testing.T) {
 		})
 	}
 }
+
+func TestPricesFollowTheEndpointOfTheEnvironment(t *testing.T) {
+	sharedConfig := filepath.Join(t.TempDir(), "config")
+	require.NoError(t, os.WriteFile(sharedConfig, []byte("[default]\nendpoint_url = http://minio:9000\n"), 0o600))
+	for _, tc := range []struct {
+		variable, value, parameters string
+		hasPrices                   bool
+	}{
+		{"AWS_ENDPOINT_URL", "http://minio:9000", "", false},
+		{"AWS_ENDPOINT_URL_S3", "http://minio:9000", "", false},
+		{"AWS_CONFIG_FILE", sharedConfig, "", false},
+		{"AWS_ENDPOINT_URL", "https://s3.us-east-1.amazonaws.com", "", true},
+		{"AWS_ENDPOINT_URL", "http://minio:9000", "&endpoint=https://s3.us-east-1.amazonaws.com", true},
+		{"AWS_ENDPOINT_URL_STS", "http://minio:9000", "", true},
+		{"AWS_PROFILE", "missing", "", true},
+	} {
+		t.Run(tc.variable, func(t *testing.T) {
+			t.Setenv(tc.variable, tc.value)
+			storage, err := Prices(&config.Config{Zones: []config.Zone{{URL: "s3://logs?region=us-east-1" + tc.parameters}}})
+			require.NoError(t, err)
+			require.Equal(t, tc.hasPrices, len(storage.Prices) > 0)
+		})
+	}
+}
