@@ -11,7 +11,7 @@ func agedRows(t *trial) []Row {
 		{Name: "backup.check_requests_per_month", Unit: "requests/month", Note: "the number of those requests, in all buckets"},
 		{Name: "backup.gc_heap_mib_per_year", Unit: "MiB", Note: "live heap for one broker's archive of a year of minutes"},
 	}
-	return withAttributes(rows, runSimulations(t, "^(TestSteadyState|TestHeapPerYear)$", "./server/gc"))
+	return withAttributes(rows, runSimulations(t, "^(TestSteadyState|TestHeapPerYear)$", "./server/backup/gc"))
 }
 
 // backupYearsPart measures the recovery of a topic that has been backed up for ten years, in virtual time.

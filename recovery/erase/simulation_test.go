@@ -16,9 +16,9 @@ import (
 	"github.com/walbridge/walbridge/internal/sleep"
 	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
 	"github.com/walbridge/walbridge/server/backup/compact"
+	"github.com/walbridge/walbridge/server/backup/gc"
 	"github.com/walbridge/walbridge/server/backup/repair"
 	"github.com/walbridge/walbridge/server/format/frame"
-	"github.com/walbridge/walbridge/server/gc"
 )
 
 // The erasures run beside the real GC and repair, whose copies are slow. They meet a broker that keeps uploading, a dead broker, torn

@@ -25,12 +25,12 @@ import (
 	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/backup/compact"
+	"github.com/walbridge/walbridge/server/backup/gc"
 	"github.com/walbridge/walbridge/server/backup/pins"
 	"github.com/walbridge/walbridge/server/backup/repair"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/format/recordbatch"
 	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
-	"github.com/walbridge/walbridge/server/gc"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 

@@ -1,10 +1,9 @@
 // Package backup has the backup's write path. Its subpackages manage the data once it is stored:
 //
 //   - catalog finds and reads stored records.
-//   - restore writes stored records as Kafka log directories.
-//   - replay produces stored records to a Kafka topic.
 //   - fence rejects the copies of a broker that was restored on another host.
 //   - pins stores the offsets that GC must keep.
+//   - gc deletes the expired records, and archives and merges the others.
 //   - repair copies objects to the buckets that lack them.
 //   - compact and archive rewrite old objects, and read them from the archive.
 package backup

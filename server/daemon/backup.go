@@ -40,6 +40,7 @@ func (d *instance) startBackup(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	expirer := d.newExpirer(collector.ZonalDeleters(), collector.RelayBrokers)
 	auditor := d.newAuditor()
 
 	d.backup.start(w.Objects.Run) // The pool starts before its combiner, so that the combiner stops first.
@@ -54,6 +55,7 @@ func (d *instance) startBackup(ctx context.Context) error {
 		d.backup.start(func(ctx context.Context) { repairer.WatchOnlyBucket(ctx, claim, auditor.CheckSoon) })
 	}
 	d.backup.start(collector.Run)
+	d.backup.start(expirer.Run)
 	d.backup.start(auditor.Run)
 
 	d.service.Open(rpc.Store{
@@ -61,6 +63,7 @@ func (d *instance) startBackup(ctx context.Context) error {
 		Copier:      w,
 		PoolStatus:  func() *walbridgev1.PoolStatus { return d.poolStatus(w) },
 		GC:          collector,
+		Expirer:     expirer,
 		Auditor:     auditor,
 		Missing:     repairer.Missing,
 		Incomplete:  repairer.Incomplete,

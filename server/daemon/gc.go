@@ -6,10 +6,12 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/backup/compact"
+	"github.com/walbridge/walbridge/server/backup/gc"
 	"github.com/walbridge/walbridge/server/backup/pins"
 	"github.com/walbridge/walbridge/server/backup/repair"
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/gc"
+	"github.com/walbridge/walbridge/server/relay/expiry"
+	"github.com/walbridge/walbridge/server/write/deleter"
 )
 
 // maxOpenTime bounds the time from an object's creation until its last append has completed.
@@ -18,19 +20,28 @@ func maxOpenTime(c *config.Config) time.Duration {
 }
 
 // relayedLifetime returns how long the relay's objects typically exist, which determines their storage cost. Beyond the
-// retention and the open time, an object waits on average for half of GC's time window, and for half of GC's interval. The
+// retention and the open time, an object waits on average for half of its window, and for half of the expiry's interval. The
 // formula counts one interval for both waits.
 func relayedLifetime(c *config.Config) time.Duration {
-	return gc.RelayedRetention + maxOpenTime(c) + gc.Interval
+	return expiry.Retention + maxOpenTime(c) + expiry.Interval
 }
 
-// newRelayCollector returns a garbage collector for the relay's objects only.
-func (d *instance) newRelayCollector() *gc.Collector {
+// newExpirer returns the component that deletes the relay's objects of some brokers.
+func (d *instance) newExpirer(deleters []*deleter.Deleter, brokers func() []int32) *expiry.Expirer {
 	c := d.opts.Config
-	return gc.New(gc.Options{ClusterID: c.ClusterID, BrokerID: c.BrokerID, Zones: d.opts.Zones, Clock: d.clock, MaxOpenTime: maxOpenTime(c)})
+	return expiry.New(expiry.Options{ClusterID: c.ClusterID, Brokers: brokers, Deleters: deleters, Clock: d.clock, MaxOpenTime: maxOpenTime(c)})
 }
 
-// newCollector returns the garbage collector, which deletes the broker's expired objects.
+// newOwnExpirer returns an Expirer for the time in which GC does not run. It deletes only the objects of the daemon's own broker.
+func (d *instance) newOwnExpirer() *expiry.Expirer {
+	var deleters []*deleter.Deleter
+	for _, z := range d.opts.Zones {
+		deleters = append(deleters, deleter.New(z))
+	}
+	return d.newExpirer(deleters, func() []int32 { return []int32{d.opts.Config.BrokerID} })
+}
+
+// newCollector returns the garbage collector, which deletes the expired objects of the broker's backup.
 func (d *instance) newCollector(claimed uint32, repairer *repair.Repairer) (*gc.Collector, error) {
 	c := d.opts.Config
 	compactor, err := compact.New(d.opts.Zones, c.LocalZone, d.opts.archiveZone())

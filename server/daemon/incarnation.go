@@ -26,9 +26,9 @@ const (
 // history than the buckets.
 func (d *instance) claimIncarnation(ctx context.Context, repairer *repair.Repairer) (number uint32, ok bool) {
 	// The relay is already writing, and its objects must expire however long the claim takes.
-	var relayGC components
-	relayGC.start(d.newRelayCollector().RunRelayed)
-	defer relayGC.stop()
+	var relayExpiry components
+	relayExpiry.start(d.newOwnExpirer().Run)
+	defer relayExpiry.stop()
 
 	if !d.awaitSameHistory(ctx) {
 		return 0, false

@@ -6,8 +6,8 @@ import (
 
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/compact"
+	"github.com/walbridge/walbridge/server/backup/gc"
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/gc"
 )
 
 const (

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"fmt"
 
 	"google.golang.org/grpc"
@@ -8,7 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
-	"github.com/walbridge/walbridge/server/gc"
+	"github.com/walbridge/walbridge/server/backup/gc"
 	"github.com/walbridge/walbridge/server/write/appender"
 )
 
@@ -24,11 +25,11 @@ func (s *Service) RunGC(r *walbridgev1.RunGCRequest, stream gcStream) error {
 	if store == nil {
 		return toStatus(errNotReady)
 	}
-	return toStatus(sendDryRun(store.GC, stream))
+	return toStatus(sendDryRun(store, stream))
 }
 
-func sendDryRun(collector *gc.Collector, stream gcStream) error {
-	totals, decisions, err := collector.DryRun(stream.Context())
+func sendDryRun(store *Store, stream gcStream) error {
+	totals, decisions, err := store.GC.DryRun(stream.Context())
 	if err != nil {
 		return err
 	}
@@ -41,24 +42,33 @@ func sendDryRun(collector *gc.Collector, stream gcStream) error {
 	if err != nil {
 		return err
 	}
+	for _, w := range store.Expirer.Remaining() {
+		if err := stream.Send(decisionResponse(gc.Decision{Window: w, Reason: gc.WithinRetention}, appender.Relayed)); err != nil {
+			return err
+		}
+	}
 	for d := range decisions {
-		err := stream.Send(&walbridgev1.RunGCResponse{
-			BrokerId:    d.Broker,
-			Incarnation: d.Incarnation,
-			Window:      timestamppb.New(d.Start),
-			Period:      d.Period.String(),
-			Kind:        kindOf(d),
-			Reason:      d.Reason,
-		})
-		if err != nil {
+		if err := stream.Send(decisionResponse(d, appender.Backup)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// gcStatus converts the collector's status for GetStatus.
-func gcStatus(s gc.Status) *walbridgev1.GCStatus {
+func decisionResponse(d gc.Decision, kind string) *walbridgev1.RunGCResponse {
+	return &walbridgev1.RunGCResponse{
+		BrokerId:    d.Broker,
+		Incarnation: d.Incarnation,
+		Window:      timestamppb.New(d.Start),
+		Period:      d.Period.String(),
+		Kind:        kind,
+		Reason:      d.Reason,
+	}
+}
+
+// gcStatus converts the collector's status for GetStatus. relayErrs has the errors of the relay's expiry in the zonal buckets, which
+// come first in s.Zones.
+func gcStatus(s gc.Status, relayErrs []error) *walbridgev1.GCStatus {
 	st := &walbridgev1.GCStatus{
 		Retention: durationpb.New(s.Retention), Lag: durationpb.New(s.Lag), Windows: uint32(s.Windows), MaxWindows: gc.MaxWindows,
 	}
@@ -67,6 +77,9 @@ func gcStatus(s gc.Status) *walbridgev1.GCStatus {
 	}
 	if s.HaltErr != nil {
 		st.HaltReason = s.HaltErr.Error()
+	}
+	for i, err := range relayErrs {
+		s.Zones[i].Err = cmp.Or(s.Zones[i].Err, err)
 	}
 	for _, z := range s.Zones {
 		zone := &walbridgev1.GCZoneStatus{Name: z.Name, DeletedObjects: z.Deleted}
@@ -79,11 +92,4 @@ func gcStatus(s gc.Status) *walbridgev1.GCStatus {
 		st.Zones = append(st.Zones, zone)
 	}
 	return st
-}
-
-func kindOf(d gc.Decision) string {
-	if d.IsRelayed {
-		return appender.Relayed
-	}
-	return appender.Backup
 }

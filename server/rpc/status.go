@@ -103,7 +103,7 @@ func addStoreStatus(r *walbridgev1.GetStatusResponse, store *Store) {
 	}
 	r.BackupCheck = store.Auditor.Status()
 	r.BackupCheck.OverdueCopies = store.GC.Copies().Overdue
-	r.Gc = gcStatus(store.GC.Status())
+	r.Gc = gcStatus(store.GC.Status(), store.Expirer.Errs())
 }
 
 // monthlyPrice returns the dollars that the backup's current writes to all buckets cost in a month, or nil if a price is unknown.

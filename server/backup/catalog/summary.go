@@ -19,8 +19,7 @@ import (
 )
 
 const (
-	// summaryPrefix starts the name of a summary object. A hash of summaryHashBytes follows it.
-	summaryPrefix    = "summary-"
+	// summaryHashBytes is the size of the hash in the name of a summary object.
 	summaryHashBytes = 16
 	// maxMessageBytes bounds a summary or pins object.
 	maxMessageBytes = 64 << 20
@@ -51,7 +50,9 @@ func (s *Summary) Sections() (sections int64) {
 
 // SummaryName returns the name of the summary of exactly these objects. It contains a hash of their names and sizes, so
 // any change to the window makes readers ignore the earlier summaries.
-func (w *Window) SummaryName() string { return fmt.Sprintf("%s/%s%x", w.Dir, summaryPrefix, w.hash()) }
+func (w *Window) SummaryName() string {
+	return fmt.Sprintf("%s/%s%x", w.Dir, frame.SummaryPrefix, w.hash())
+}
 
 // listingHash identifies the names and sizes of a window's objects.
 type listingHash [summaryHashBytes]byte

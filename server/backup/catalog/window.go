@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -33,9 +32,9 @@ func ListWindow(ctx context.Context, b backends.Bucket, dir string) (*Window, er
 			return nil, err
 		}
 		isUnwritten := o.IsArchived && o.Size == 0
-		if isSummary(o.Name) {
+		if frame.IsSummary(o.Name) {
 			w.Summaries = append(w.Summaries, o)
-		} else if IsWindowObject(o.Name) && !isUnwritten {
+		} else if frame.IsWindowObject(o.Name) && !isUnwritten {
 			w.Objects = append(w.Objects, o)
 		}
 	}
@@ -46,14 +45,6 @@ func ListWindow(ctx context.Context, b backends.Bucket, dir string) (*Window, er
 }
 
 func compareNames(x, y backends.Object) int { return strings.Compare(x.Name, y.Name) }
-
-// IsWindowObject reports whether an object in a window's directory is a data object or a summary.
-func IsWindowObject(name string) bool {
-	_, _, err := frame.ParseName(name)
-	return err == nil || isSummary(name)
-}
-
-func isSummary(name string) bool { return strings.HasPrefix(path.Base(name), summaryPrefix) }
 
 // Names returns the names of the data objects and summaries.
 func (w *Window) Names() (names []string) {

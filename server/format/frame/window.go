@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"path"
 	"strconv"
 	"strings"
 	"time"
@@ -135,4 +136,16 @@ func parseIncarnationOrPeriod(name string) (uint32, Period, error) {
 		return 0, Minute, fmt.Errorf("incarnation: %w", err)
 	}
 	return uint32(incarnation), Minute, nil
+}
+
+// SummaryPrefix starts the name of a window's summary object. A hash of the window's listing follows it.
+const SummaryPrefix = "summary-"
+
+// IsSummary reports whether an object in a window's directory is a summary.
+func IsSummary(name string) bool { return strings.HasPrefix(path.Base(name), SummaryPrefix) }
+
+// IsWindowObject reports whether an object in a window's directory is a data object or a summary.
+func IsWindowObject(name string) bool {
+	_, _, err := ParseName(name)
+	return err == nil || IsSummary(name)
 }

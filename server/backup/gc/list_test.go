@@ -12,6 +12,7 @@ import (
 	"github.com/walbridge/walbridge/backends/faulty"
 	"github.com/walbridge/walbridge/backends/mem"
 	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
+	"github.com/walbridge/walbridge/server/write/deleter"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
@@ -19,11 +20,11 @@ import (
 func TestManyClaims(t *testing.T) {
 	f := catalogtest.New(t)
 	var claims []string
-	for n := range uint32(deleteBatchSize + 1) {
+	for n := range uint32(deleter.MaxNames + 1) {
 		claims = append(claims, incarnation.ClaimName(cluster, broker, n))
 		f.Put(0, claims[n], []byte("{}"))
 	}
-	require.NoError(t, newBuckets(Options{Zones: f.Zones()})[0].delete(t.Context(), claims))
+	require.NoError(t, newBuckets(Options{Zones: f.Zones()})[0].Delete(t.Context(), claims))
 	require.Empty(t, names(t, f.Buckets[0], ""))
 }
 

@@ -18,11 +18,11 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/backup/archive"
 	"github.com/walbridge/walbridge/server/backup/compact"
+	"github.com/walbridge/walbridge/server/backup/gc"
 	"github.com/walbridge/walbridge/server/backup/pins"
 	"github.com/walbridge/walbridge/server/backup/repair"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
-	"github.com/walbridge/walbridge/server/gc"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 

@@ -1,4 +1,4 @@
-// Package gc deletes the backup's expired records, and archives and merges the others. It also deletes the relay's old objects.
+// Package gc deletes the backup's expired records, and archives and merges the others.
 //
 // The unit of work is a window: a directory with one broker's objects of a minute, an hour or a day. The retention pins state which
 // records the partitions still require. A record has expired when both the latest pins and those of one retention period ago have
@@ -13,8 +13,7 @@
 //  4. run.go runs each job: it reads windows, copies their pinned records if necessary, and deletes what it has read.
 //  5. table.go records what the listing and the jobs have found.
 //
-// The loop then publishes a snapshot (snapshot.go) for the status and the dry run. The relay's windows expire by age alone, in their own
-// loop (relay.go).
+// The loop then publishes a snapshot (snapshot.go) for the status and the dry run.
 //
 // GC stores nothing but the pins and the windows' summaries, so a restart inspects every window again. It fails closed: it retains
 // data whenever the content, the pins or the daemon's right to delete is unknown.
@@ -36,6 +35,7 @@ import (
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/compact"
 	"github.com/walbridge/walbridge/server/backup/pins"
+	"github.com/walbridge/walbridge/server/write/deleter"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
@@ -125,12 +125,23 @@ func newCollector(opts Options, p policy) *Collector {
 // Copies returns what the broker's stored pins state about its compacted partitions.
 func (c *Collector) Copies() pins.Copies { return c.pins.Copies() }
 
-// Run stores the broker's pins and deletes the relay's objects, and starts a pass immediately and every Interval, until ctx is canceled.
+// ZonalDeleters returns the deleters of Options.Zones. Other users of them share the Collector's rate limits, and count in its status.
+func (c *Collector) ZonalDeleters() (deleters []*deleter.Deleter) {
+	for _, b := range c.buckets.tier(false) {
+		deleters = append(deleters, b.Deleter)
+	}
+	return deleters
+}
+
+// RelayBrokers returns the brokers whose relayed objects this daemon must delete: its own, unless that has a newer daemon, and the
+// adopted brokers that have such objects. The caller must not modify the result.
+func (c *Collector) RelayBrokers() []int32 { return c.snapshot.Load().relayBrokers }
+
+// Run stores the broker's pins, and starts a pass immediately and every Interval, until ctx is canceled.
 func (c *Collector) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	defer loops.Wait()
 	loops.Go(func() { c.pins.Run(ctx, func() pins.GCState { return c.snapshot.Load().forPins }) })
-	loops.Go(func() { c.RunRelayed(ctx) })
 
 	tick := time.NewTicker(Interval)
 	defer tick.Stop()
@@ -193,6 +204,6 @@ func (c *Collector) deleteOldClaimsAndPins(ctx context.Context, p *pass) map[*bu
 		if b.isArchive || p.listing.errs[b] != nil {
 			return p.listing.errs[b]
 		}
-		return errors.Join(b.delete(ctx, p.listing.oldClaims[b]), b.delete(ctx, p.pins.Obsolete))
+		return errors.Join(b.Delete(ctx, p.listing.oldClaims[b]), b.Delete(ctx, p.pins.Obsolete))
 	})
 }

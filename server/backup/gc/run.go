@@ -222,7 +222,7 @@ func (r runner) inspect(ctx context.Context, w *window) (*inspection, error) {
 
 // deleteExpired deletes a window in which nothing is pinned.
 func (r runner) deleteExpired(ctx context.Context, in *inspection) outcome {
-	if err := r.delete(ctx, slices.Concat(in.listed.Objects, in.listed.Summaries), (*bucket).delete); err != nil {
+	if err := r.delete(ctx, slices.Concat(in.listed.Objects, in.listed.Summaries), (*bucket).Delete); err != nil {
 		return r.failed(in.window, err)
 	}
 	return outcome{window: in.window, isGone: true, hasVanished: in.hasVanished()}
@@ -298,7 +298,7 @@ func (r runner) storeSummary(ctx context.Context, in *inspection) error {
 		return nil
 	}
 	// A failed delete is counted in the bucket's status. It must not prevent the write of a summary with another name.
-	_ = r.delete(ctx, in.listed.Summaries, (*bucket).delete)
+	_ = r.delete(ctx, in.listed.Summaries, (*bucket).Delete)
 	encoded := in.summary.Marshal()
 	if encoded == nil {
 		return nil // Readers scan the objects instead.

@@ -6,53 +6,23 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
-
-	"golang.org/x/time/rate"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/server/write/deleter"
 )
 
-const (
-	// deleteBatchSize is the limit of S3's DeleteObjects.
-	deleteBatchSize = 1000
-	// deletesPerSecond limits the deleted objects in each bucket. It is about ten times a busy broker's write rate.
-	deletesPerSecond = 2000
-)
-
-// bucket deletes the objects of one bucket, for both the backup's loop and the relay's.
+// bucket is a zonal bucket or the archive.
 type bucket struct {
-	backends.Zone
+	*deleter.Deleter
 	isArchive bool
-	limiter   *rate.Limiter
-	// deleted counts the deleted objects, and failedDeletes the failed requests.
-	deleted, failedDeletes atomic.Uint64
-	// relay is the result of the relay's last pass in this bucket, or nil.
-	relay atomic.Pointer[relayPass]
 	// leftovers are the objects that a rewrite has failed to delete. Only rewrites use them, and those run one at a time.
 	leftovers []string
 }
 
-// delete deletes objects in batches, subject to the rate limit. It stops at the first error.
-func (b *bucket) delete(ctx context.Context, names []string) error {
-	for batch := range slices.Chunk(names, deleteBatchSize) {
-		if err := b.limiter.WaitN(ctx, len(batch)); err != nil {
-			return err
-		}
-		deleted, err := b.Bucket.Delete(ctx, batch)
-		b.deleted.Add(uint64(len(deleted)))
-		if err != nil {
-			b.failedDeletes.Add(1)
-			return err
-		}
-	}
-	return nil
-}
-
-// deleteOrRemember is like delete, but keeps the names as leftovers after an error. It remembers only the first failure. The
+// deleteOrRemember is like Delete, but keeps the names as leftovers after an error. It remembers only the first failure. The
 // objects of later failures stay in their windows, and the next rewrite of each window deletes them.
 func (b *bucket) deleteOrRemember(ctx context.Context, names []string) error {
-	err := b.delete(ctx, names)
+	err := b.Delete(ctx, names)
 	if err != nil && b.leftovers == nil {
 		b.leftovers = names
 	}
@@ -64,7 +34,7 @@ type buckets []*bucket
 
 func newBuckets(opts Options) (all buckets) {
 	add := func(z backends.Zone, isArchive bool) {
-		all = append(all, &bucket{Zone: z, isArchive: isArchive, limiter: rate.NewLimiter(deletesPerSecond, deleteBatchSize)})
+		all = append(all, &bucket{Deleter: deleter.New(z), isArchive: isArchive})
 	}
 	for _, z := range opts.Zones {
 		add(z, false)
@@ -111,7 +81,7 @@ func (all buckets) join(errs map[*bucket]error) error {
 // deleteLeftovers deletes the objects that an earlier rewrite has failed to delete.
 func (all buckets) deleteLeftovers(ctx context.Context) error {
 	return all.join(all.forEach(func(b *bucket) error {
-		err := b.delete(ctx, b.leftovers)
+		err := b.Delete(ctx, b.leftovers)
 		if err == nil {
 			b.leftovers = nil
 		}

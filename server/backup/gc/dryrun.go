@@ -20,12 +20,11 @@ type Totals struct {
 // Decision explains why a window still exists.
 type Decision struct {
 	frame.Window
-	IsRelayed bool
-	Reason    string
+	Reason string
 }
 
-// DryRun describes the state after the last pass, and changes nothing. It returns the decisions for the relay's windows, and then those
-// for the backup's, by broker and oldest first. It waits only for the first pass, and fails if GC is halted.
+// DryRun describes the state after the last pass, and changes nothing. It returns the decisions by broker and oldest first.
+// It waits only for the first pass, and fails if GC is halted.
 func (c *Collector) DryRun(ctx context.Context) (Totals, iter.Seq[Decision], error) {
 	s := c.snapshot.Load()
 	if s.picker.now.IsZero() {
@@ -43,11 +42,6 @@ func (c *Collector) DryRun(ctx context.Context) (Totals, iter.Seq[Decision], err
 	windows := slices.DeleteFunc(slices.Clone(s.windows), func(w *window) bool { return w.content.isEmpty })
 	slices.SortFunc(windows, func(a, b *window) int { return a.Compare(b.Window) })
 	decisions := func(yield func(Decision) bool) {
-		for _, id := range c.relayedWindows() {
-			if !yield(Decision{Window: id, IsRelayed: true, Reason: withinRetention}) {
-				return
-			}
-		}
 		for _, w := range windows {
 			if !yield(Decision{Window: w.Window, Reason: s.picker.explain(w)}) {
 				return
@@ -55,17 +49,6 @@ func (c *Collector) DryRun(ctx context.Context) (Totals, iter.Seq[Decision], err
 		}
 	}
 	return s.picker.totals(windows), decisions, nil
-}
-
-// relayedWindows returns the sorted windows that the relay's last passes have left in any bucket.
-func (c *Collector) relayedWindows() (windows []frame.Window) {
-	for _, b := range c.buckets {
-		if relay := b.relay.Load(); relay != nil {
-			windows = append(windows, relay.remaining...)
-		}
-	}
-	slices.SortFunc(windows, frame.Window.Compare)
-	return slices.Compact(windows)
 }
 
 func (p picker) totals(windows []*window) Totals {
@@ -83,7 +66,8 @@ func (p picker) totals(windows []*window) Totals {
 	return totals
 }
 
-const withinRetention = "within retention"
+// WithinRetention is the reason of a window that is too young to be deleted.
+const WithinRetention = "within retention"
 
 // explain returns the reason why a window of the backup still exists.
 func (p picker) explain(w *window) string {
@@ -96,7 +80,7 @@ func (p picker) explain(w *window) string {
 	case w.failure != nil:
 		return "the last attempt to collect it has failed; walbridge status has the error"
 	case !w.isOld(p.now):
-		return withinRetention
+		return WithinRetention
 	case isDue || !w.content.watched.isSet():
 		return "due: " + j.reason
 	case p.pins == nil:

@@ -53,15 +53,3 @@ func TestWhenAWindowIsOld(t *testing.T) {
 	newer := p.zonalWindow(frame.Window{Incarnation: own + 1, Start: at("12:00")}, owner{since: at("12:00"), incarnation: own}, at("12:00"))
 	require.False(t, newer.isClosed(at("23:00")), "a newer daemon's window is left alone")
 }
-
-// The daemon has started at 12:00, and it is 12:35. Objects stay open for three minutes.
-func TestWhenARelayedWindowExpires(t *testing.T) {
-	for start, want := range map[string]bool{
-		"12:30": true,
-		"12:31": false,
-		"12:35": false,
-		"15:00": true, // An earlier daemon's clock was ahead.
-	} {
-		require.Equal(t, want, hasRelayedExpired(frame.Window{Start: at(start)}, at("12:35"), at("12:00"), 3*time.Minute), start)
-	}
-}

@@ -47,13 +47,9 @@ func (c *Collector) Status() Status {
 		WindowErr: cmp.Or(c.pins.WriteErr(), s.backupErr),
 	}
 	for _, b := range c.buckets {
-		zone := ZoneStatus{
-			Name: b.Name, Deleted: b.deleted.Load(), FailedDeletes: b.failedDeletes.Load(), LastSuccess: s.lastSuccess[b], Err: s.bucketErrs[b],
-		}
-		if relay := b.relay.Load(); relay != nil {
-			zone.Err = cmp.Or(zone.Err, relay.err)
-		}
-		status.Zones = append(status.Zones, zone)
+		status.Zones = append(status.Zones, ZoneStatus{
+			Name: b.Name, Deleted: b.Deleted(), FailedDeletes: b.Failures(), LastSuccess: s.lastSuccess[b], Err: s.bucketErrs[b],
+		})
 	}
 	return status
 }
@@ -83,7 +79,7 @@ func (c *Collector) registerMetrics(r prometheus.Registerer) {
 		func() float64 { return float64(c.snapshot.Load().archivedBytes) })
 	for _, b := range c.buckets {
 		labels := prometheus.Labels{"zone": b.Name}
-		counter("failed_deletes_total", "Delete requests of GC that the bucket failed.", labels, b.failedDeletes.Load)
+		counter("failed_deletes_total", "Delete requests of GC that the bucket failed.", labels, b.Failures)
 	}
 }
 
