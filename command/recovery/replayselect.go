@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/walbridge/walbridge/internal/human"
+	"github.com/walbridge/walbridge/recovery/inventory"
 	"github.com/walbridge/walbridge/recovery/replay"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 )
@@ -98,7 +99,7 @@ func (r *replayRun) selectAllTopics(ctx context.Context) error {
 		names[topic.Name] = true
 	}
 	for _, cluster := range found.clusters {
-		for _, name := range cluster.catalog.UnselectedTopics() {
+		for _, name := range inventory.UnselectedTopics(cluster.catalog.Pins) {
 			names[name] = true
 		}
 	}
@@ -123,7 +124,7 @@ func (r *replayRun) selectAllTopics(ctx context.Context) error {
 		}
 	}
 	// A topic that existed to the end hides the deleted ones with its name, whether or not it has a backup.
-	for id, name := range cluster.catalog.UnselectedTopics() {
+	for id, name := range inventory.UnselectedTopics(cluster.catalog.Pins) {
 		hasRecords := slices.ContainsFunc(byName[name], func(t storedTopic) bool { return t.ID == id })
 		if !hasRecords && targets[name].ID != id {
 			r.report.WithoutBackup = append(r.report.WithoutBackup, name)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/internal/human"
+	"github.com/walbridge/walbridge/recovery/inventory"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 )
 
@@ -50,7 +51,7 @@ type storedCluster struct {
 
 // storedTopic is a topic that has a backup.
 type storedTopic struct {
-	catalog.Topic
+	inventory.Topic
 	cluster *storedCluster
 	// firstUpload and lastUpload are zero if no records are stored.
 	firstUpload, lastUpload time.Time
@@ -101,7 +102,7 @@ func (f *foundTopics) addCluster(ctx context.Context, j Job, s Selection) error 
 	f.clusters = append(f.clusters, cluster)
 
 	defer j.showIndexing(c)()
-	topics, err := c.ReadTopics(ctx, time.Duration(j.Config.Retention))
+	topics, err := inventory.Read(ctx, c, time.Duration(j.Config.Retention))
 	for _, topic := range topics {
 		stored := storedTopic{Topic: topic, cluster: cluster}
 		for _, l := range topic.Logs {

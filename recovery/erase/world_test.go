@@ -20,6 +20,8 @@ import (
 	"github.com/walbridge/walbridge/backends/mem"
 	"github.com/walbridge/walbridge/backends/quorum"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/recovery/inventory"
+	"github.com/walbridge/walbridge/recovery/logreader"
 	"github.com/walbridge/walbridge/server/backup/archive"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
@@ -323,11 +325,11 @@ func (w *world) grep(topic testTopic) []int64 {
 }
 
 // readTopics returns what the recovery commands find.
-func (w *world) readTopics() map[catalog.TopicID]catalog.Topic {
+func (w *world) readTopics() map[catalog.TopicID]inventory.Topic {
 	_, store := w.stores(unwrapped)
-	topics, err := catalog.New(cluster, store, func(catalog.Partition) bool { return true }).ReadTopics(w.t.Context(), retention)
+	topics, err := inventory.Read(w.t.Context(), catalog.New(cluster, store, func(catalog.Partition) bool { return true }), retention)
 	require.NoError(w.t, err)
-	byID := map[catalog.TopicID]catalog.Topic{}
+	byID := map[catalog.TopicID]inventory.Topic{}
 	for _, topic := range topics {
 		byID[topic.ID] = topic
 	}
@@ -337,8 +339,8 @@ func (w *world) readTopics() map[catalog.TopicID]catalog.Topic {
 // readable returns the first offsets of the batches that a recovery can read.
 func (w *world) readable(topic testTopic) (offsets []int64) {
 	_, store := w.stores(unwrapped)
-	selection := []catalog.Selection{{Log: &w.readTopics()[topic.id].Logs[0], Range: storedlog.Range{Last: storedlog.MaxOffset}}}
-	require.NoError(w.t, catalog.ReadBatches(w.t.Context(), store, selection, func(_ int, c catalog.Chunk) error {
+	selection := []logreader.Selection{{Log: &w.readTopics()[topic.id].Logs[0], Range: storedlog.Range{Last: storedlog.MaxOffset}}}
+	require.NoError(w.t, logreader.Read(w.t.Context(), store, selection, func(_ int, c logreader.Chunk) error {
 		for _, header := range recordbatch.All(c.Batches) {
 			offsets = append(offsets, header.BaseOffset)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/walbridge/walbridge/recovery/logreader"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 )
@@ -20,7 +21,7 @@ const (
 )
 
 // chunks yields the chunks of some partitions, each partition's in offset order. The receiver may keep their batches.
-type chunks = iter.Seq2[*partition, catalog.Chunk]
+type chunks = iter.Seq2[*partition, logreader.Chunk]
 
 // worker processes the chunks of its partitions. Unless it fails, it must consume all of them. workers is the number that run at once.
 type worker func(ctx context.Context, chunks chunks, workers int) error
@@ -30,11 +31,11 @@ func (s *Source) pass(ctx context.Context, offsetsOf func(*partition) storedlog.
 	s.bytesRead.Store(0)
 	for _, stage := range s.stages {
 		var partitions []*partition
-		var selections []catalog.Selection
+		var selections []logreader.Selection
 		for _, p := range stage.partitions {
 			if offsets := offsetsOf(p); offsets.First <= offsets.Last {
 				partitions = append(partitions, p)
-				selections = append(selections, catalog.Selection{Log: &p.log, Range: offsets})
+				selections = append(selections, logreader.Selection{Log: &p.log, Range: offsets})
 			}
 		}
 		if err := s.dispatch(ctx, stage.store, partitions, selections, work); err != nil {
@@ -45,16 +46,16 @@ func (s *Source) pass(ctx context.Context, offsetsOf func(*partition) storedlog.
 }
 
 // dispatch reads the selections, which are indexed like the partitions.
-func (s *Source) dispatch(ctx context.Context, store catalog.Store, partitions []*partition, selections []catalog.Selection, work worker) error {
+func (s *Source) dispatch(ctx context.Context, store catalog.Store, partitions []*partition, selections []logreader.Selection, work worker) error {
 	type queued struct {
 		partition *partition
-		chunk     catalog.Chunk
+		chunk     logreader.Chunk
 	}
 	group, ctx := errgroup.WithContext(ctx)
 	queues := make([]chan queued, min(len(partitions), runtime.GOMAXPROCS(0), maxWorkers))
 	for i := range queues {
 		queues[i] = make(chan queued, queuedChunks)
-		received := func(yield func(*partition, catalog.Chunk) bool) {
+		received := func(yield func(*partition, logreader.Chunk) bool) {
 			for next := range queues[i] {
 				if !yield(next.partition, next.chunk) {
 					return
@@ -67,7 +68,7 @@ func (s *Source) dispatch(ctx context.Context, store catalog.Store, partitions [
 		for _, queue := range queues {
 			defer close(queue)
 		}
-		return catalog.ReadBatches(ctx, store, selections, func(i int, c catalog.Chunk) error {
+		return logreader.Read(ctx, store, selections, func(i int, c logreader.Chunk) error {
 			s.bytesRead.Add(int64(len(c.Batches)))
 			c.Batches = bytes.Clone(c.Batches)
 			select {

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/walbridge/walbridge/recovery/logreader"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/format/recordbatch"
@@ -55,7 +56,7 @@ func (t *transaction) records() (records int64) {
 	return records
 }
 
-func (p *partition) scanChunk(c catalog.Chunk, decoder *decoder) {
+func (p *partition) scanChunk(c logreader.Chunk, decoder *decoder) {
 	if c.Lost != nil {
 		p.unreadable = append(p.unreadable, catalog.Gap{Range: c.Range, Reason: c.Lost.Error()})
 		return // The result reports the gap, and the other records are still replayed.

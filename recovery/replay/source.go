@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/recovery/logreader"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/format/recordbatch"
@@ -157,7 +158,7 @@ var noOffsets = storedlog.Range{Last: -1}
 
 // readChunk passes those records of a chunk to yield that the scan has counted, one batch at a time. It also passes the memory that
 // they hold, without the chunk itself.
-func (p *partition) readChunk(c catalog.Chunk, decoder *decoder, yield func(records []kgo.Record, bytes int) error) error {
+func (p *partition) readChunk(c logreader.Chunk, decoder *decoder, yield func(records []kgo.Record, bytes int) error) error {
 	if c.Lost != nil && p.replayable.Overlaps(c.Range) {
 		return fmt.Errorf("%s: the backup of offsets %d to %d has changed during the replay", p.log.Partition, c.First, c.Last)
 	}

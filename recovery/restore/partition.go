@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/walbridge/walbridge/internal/inputfile"
+	"github.com/walbridge/walbridge/recovery/logreader"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/format/recordbatch"
@@ -154,8 +155,8 @@ type partitionWriter struct {
 func (p *partitionWriter) isComplete() bool { return p.segments.dir == p.log.String() }
 
 // unwritten selects the records that remain to be written.
-func (p *partitionWriter) unwritten() catalog.Selection {
-	selection := catalog.Selection{Log: &p.log.Log, Range: p.log.Known()}
+func (p *partitionWriter) unwritten() logreader.Selection {
+	selection := logreader.Selection{Log: &p.log.Log, Range: p.log.Known()}
 	selection.First = max(selection.First, p.segments.next)
 	if p.isComplete() {
 		selection.Last = -1 // The selection is empty.
@@ -165,11 +166,11 @@ func (p *partitionWriter) unwritten() catalog.Selection {
 
 // writeRecords appends the unwritten records of the partitions to their segments.
 func (w *Writer) writeRecords(ctx context.Context, partitions []*partitionWriter) error {
-	selections := make([]catalog.Selection, len(partitions))
+	selections := make([]logreader.Selection, len(partitions))
 	for i, p := range partitions {
 		selections[i] = p.unwritten()
 	}
-	return catalog.ReadBatches(ctx, w.store, selections, func(i int, c catalog.Chunk) error {
+	return logreader.Read(ctx, w.store, selections, func(i int, c logreader.Chunk) error {
 		p := partitions[i]
 		if c.Lost != nil {
 			p.unreadable = append(p.unreadable, catalog.Gap{Range: c.Range, Reason: c.Lost.Error()})
@@ -292,7 +293,7 @@ func (l *Log) hasGaps(written storedlog.Ranges, end int64) bool {
 }
 
 // writeChunk appends the batches of a chunk, except those that the segments already contain.
-func (w *Writer) writeChunk(c catalog.Chunk, out *segmentWriter) error {
+func (w *Writer) writeChunk(c logreader.Chunk, out *segmentWriter) error {
 	for batch, h := range recordbatch.All(c.Batches) {
 		if h.BaseOffset < out.next {
 			continue

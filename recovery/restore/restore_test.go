@@ -24,6 +24,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/recovery/logreader"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
@@ -391,7 +392,7 @@ func TestResume(t *testing.T) {
 		out, err := openSegments(f.root(), logs[0].partialName(), 500, newActiveFiles(1))
 		require.NoError(t, err)
 		for i := range int64(13) {
-			require.NoError(t, NewWriter(nil).writeChunk(catalog.Chunk{Batches: batch(0, 2*i)}, out))
+			require.NoError(t, NewWriter(nil).writeChunk(logreader.Chunk{Batches: batch(0, 2*i)}, out))
 		}
 		out.abort()
 		require.NoError(t, f.broker.markUnfinished(f.root()))
@@ -432,7 +433,7 @@ func TestResumeKeepsFinishedSegments(t *testing.T) {
 	f.PutBatches(0, 0, 3, nil)
 	out, err := openSegments(f.root(), f.logs()[0].partialName(), 500, newActiveFiles(1))
 	require.NoError(t, err)
-	require.NoError(t, NewWriter(nil).writeChunk(catalog.Chunk{Batches: slices.Concat(batch(0, 0), batch(0, 2))}, out))
+	require.NoError(t, NewWriter(nil).writeChunk(logreader.Chunk{Batches: slices.Concat(batch(0, 0), batch(0, 2))}, out))
 	require.NoError(t, out.finish())
 	require.EqualValues(t, len(batch(0, 4)), f.restoreAll())
 	f.requireLog(batch(0, 0), batch(0, 2), batch(0, 4))
@@ -496,7 +497,7 @@ func TestSegmentsAreBounded(t *testing.T) {
 	out, err := openSegments(f.root(), "orders-0", int64(3*len(batch(0, 0))), newActiveFiles(1))
 	require.NoError(t, err)
 	for _, offset := range []int64{first, first + 2, first + 4, first + 6, far + 5, far + 7} {
-		require.NoError(t, NewWriter(nil).writeChunk(catalog.Chunk{Batches: batch(0, offset)}, out))
+		require.NoError(t, NewWriter(nil).writeChunk(logreader.Chunk{Batches: batch(0, offset)}, out))
 	}
 	require.NoError(t, out.finish())
 	name := func(offset int64) string { return fmt.Sprintf("orders-0/%020d.log", offset) }
@@ -564,7 +565,7 @@ func TestExportDoesNotResume(t *testing.T) {
 	logs := f.logs()
 	out, err := openSegments(f.root(), logs[0].partialName(), 500, newActiveFiles(1))
 	require.NoError(t, err)
-	require.NoError(t, errors.Join(NewWriter(nil).writeChunk(catalog.Chunk{Batches: batch(0, 30)}, out), out.finish()))
+	require.NoError(t, errors.Join(NewWriter(nil).writeChunk(logreader.Chunk{Batches: batch(0, 30)}, out), out.finish()))
 	requireOffsets(t, f.export(logs)[0], 40)
 }
 
@@ -639,12 +640,12 @@ func TestWriteReadsTheBackupOnce(t *testing.T) {
 	f.Buckets[0] = spy
 	logs := f.logs()
 	require.Len(t, logs, partitions)
-	var all []catalog.Selection
+	var all []logreader.Selection
 	for i := range logs {
-		all = append(all, catalog.Selection{Log: &logs[i].Log, Range: logs[i].Known()})
+		all = append(all, logreader.Selection{Log: &logs[i].Log, Range: logs[i].Known()})
 	}
 	spy.reads.Store(0)
-	require.NoError(t, catalog.ReadBatches(t.Context(), f.Quorum(), all, func(int, catalog.Chunk) error { return nil }))
+	require.NoError(t, logreader.Read(t.Context(), f.Quorum(), all, func(int, logreader.Chunk) error { return nil }))
 	readsOfOnePass := spy.reads.Swap(0)
 	require.LessOrEqual(t, readsOfOnePass, int64(5*frames))
 	for _, r := range f.export(logs) {

@@ -58,7 +58,7 @@ func (l *Log) countStored(offsets storedlog.Range) (count int64) {
 // isReadable reports whether a command may return the records of a complete copy.
 func (c *Catalog) isReadable(copyPin *framev1.Pin) bool {
 	isTooNew := !c.AsOf.IsZero() && timeOf(copyPin.GetCopy().GetCompletedAtMs()).After(c.AsOf)
-	return !isTooNew && !c.isExpired(TopicID(copyPin.GetTopicId()))
+	return !isTooNew && !c.IsExpired(TopicID(copyPin.GetTopicId()))
 }
 
 // HasWholeSuccessor reports whether the buckets have a partition's log without its released copies, as far as its leader has
@@ -67,7 +67,7 @@ func (c *Catalog) HasWholeSuccessor(p Partition) bool {
 	l := c.choose(p, func(copyPin *framev1.Pin) bool { return !c.Pins.IsDeleted(TopicID(copyPin.GetTopicId())) })
 	pin := c.Pins.Of(l.StoredAs().TopicID, p.ID)
 	uploaded := storedlog.Range{First: l.Offsets.First, Last: pin.GetUploaded().GetEndOffset() - 1}
-	return pin.GetBackedUp() && (l.IsCopy() || l.isWhole()) && len(l.Durable().Gaps(uploaded)) == 0
+	return pin.GetBackedUp() && (l.IsCopy() || l.IsWhole()) && len(l.Durable().Gaps(uploaded)) == 0
 }
 
 // logOfCopy returns the log that a complete copy gives. Its evidence is the partition's newest pin, so a stale copy lacks offsets.
@@ -82,7 +82,7 @@ func (c *Catalog) logOfCopy(p Partition, copyPin *framev1.Pin, copies []*framev1
 	l := c.logOf(p, id, evidence)
 	l.Released = max(l.Released, copyPin.GetLogStartOffset())
 	l.Offsets.First = max(l.Offsets.First, l.Released)
-	l.retained = max(l.retained, c.earlierPins.Of(id, p.ID).GetLogStartOffset())
+	l.retained = max(l.retained, c.EarlierPins.Of(id, p.ID).GetLogStartOffset())
 	l.skipped = SkippedGaps(copyPin)
 	l.awaitCopy(own, copyPin.GetUploaded().GetEndOffset())
 	for _, earlier := range slices.Backward(copies) {

@@ -15,7 +15,7 @@ import (
 // coordinatorPin returns the pin of one of three partitions of __consumer_offsets, whose groups have read the fixture's topic.
 func coordinatorPin(partition, epoch int32, groups ...string) *framev1.Pin {
 	pin := &framev1.Pin{
-		TopicId: slices.Repeat([]byte{9}, 16), Topic: offsetsTopic, Partition: partition, PartitionCount: 3, LeaderEpoch: epoch,
+		TopicId: slices.Repeat([]byte{9}, 16), Topic: "__consumer_offsets", Partition: partition, PartitionCount: 3, LeaderEpoch: epoch,
 		CommittedOffsets: &framev1.CommittedOffsets{},
 	}
 	for _, group := range groups {
@@ -27,8 +27,14 @@ func coordinatorPin(partition, epoch int32, groups ...string) *framev1.Pin {
 }
 
 func groupNames(pins *Pins) (names []string) {
-	for _, group := range pins.coordinators().groupsOf(catalogtest.TopicID, nil).Offsets {
-		names = append(names, group.GetGroup())
+	for pin := range pins.All() {
+		for _, topic := range pin.GetCommittedOffsets().GetTopics() {
+			for _, group := range topic.GetGroups() {
+				if TopicID(topic.GetTopicId()) == catalogtest.TopicID {
+					names = append(names, group.GetGroup())
+				}
+			}
+		}
 	}
 	return names
 }
@@ -63,17 +69,6 @@ func TestGroupsOfDeletedTopicsAreBounded(t *testing.T) {
 	}
 	require.Less(t, proto.Size(pins.sets[1]), maxDeletedGroupsBytes+1<<20)
 	require.Equal(t, []string{"billing"}, groupNames(pins))
-}
-
-func TestUnknownCoordinators(t *testing.T) {
-	f := catalogtest.New(t)
-	unread := coordinatorPin(1, 0)
-	unread.CommittedOffsets = nil
-	pins := storeReport(t, f, 1, 0, &framev1.PinSet{}, DeletionExpiry{})
-	require.Zero(t, pins.coordinators().groupsOf(catalogtest.TopicID, &framev1.TopicSettings{}).UnknownPartitions)
-	require.Equal(t, 3, pins.coordinators().groupsOf(catalogtest.TopicID, &framev1.TopicSettings{OffsetsPartitions: 3}).UnknownPartitions)
-	pins = storeReport(t, f, 1, 0, &framev1.PinSet{Partitions: []*framev1.Pin{coordinatorPin(0, 0), unread}}, DeletionExpiry{})
-	require.Equal(t, 2, pins.coordinators().groupsOf(catalogtest.TopicID, nil).UnknownPartitions)
 }
 
 func TestMalformedOffsetsAreInvalid(t *testing.T) {

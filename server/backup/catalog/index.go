@@ -13,7 +13,7 @@ import (
 // partitionIndex accumulates the summaries of one partition.
 type partitionIndex struct {
 	groups    map[groupKey]*offsetGroup
-	spans     []span
+	spans     []Span
 	histories storedlog.Histories
 	// highWatermarks has the highest high watermark in the sections of each leader, by its leader epoch.
 	highWatermarks map[int32]int64
@@ -34,30 +34,30 @@ type offsetGroup struct {
 	offsets storedlog.Ranges
 }
 
-// indexedWindow is a window as it was when it was indexed.
-type indexedWindow struct {
-	dir string
+// IndexedWindow is a window as it was when it was indexed.
+type IndexedWindow struct {
+	Dir string
 	// listing identifies the objects that the window's stored summary has described. It is zero if there was none.
 	listing listingHash
 	// isArchived reports whether the zonal buckets had nothing of the window.
 	isArchived bool
 }
 
-// span records that a window contains offsets of a range, although not necessarily all of them. The objects of adjacent
+// Span records that a window contains offsets of a range, although not necessarily all of them. The objects of adjacent
 // windows are written concurrently, so their spans overlap.
-type span struct {
+type Span struct {
 	storedlog.Range
-	window *indexedWindow
-	// absentFrom is that of the span's group in the window's summary.
-	absentFrom uint64
+	Window *IndexedWindow
+	// AbsentFrom is that of the span's group in the window's summary.
+	AbsentFrom uint64
 	// offsets is the number of the range's offsets that the window has.
 	offsets int64
-	// sections and bytes estimate how much of the window's data belongs to the range.
-	sections, bytes int64
+	// Sections and bytes estimate how much of the window's data belongs to the range.
+	Sections, bytes int64
 }
 
 // maxSpanGap is the largest gap within a span, as a multiple of the offsets in the window. Larger gaps, such as the one
-// between a repeated upload and the end of the log, would make ReadBatches buffer the sections of many windows.
+// between a repeated upload and the end of the log, would make a reader buffer the sections of many windows.
 const maxSpanGap = 16
 
 // add indexes one group of a window's summary, with its offsets.
@@ -88,24 +88,24 @@ func (x *partitionIndex) recordUpload(w frame.Window) {
 
 // joinSpans replaces the spans with one that has their totals, but locates nothing.
 func (x *partitionIndex) joinSpans() {
-	total := span{Range: x.spans[0].Range}
+	total := Span{Range: x.spans[0].Range}
 	for _, s := range x.spans {
 		total.First, total.Last = min(total.First, s.First), max(total.Last, s.Last)
 		total.offsets += s.offsets
 		total.bytes += s.bytes
 	}
-	x.spans = append(make([]span, 0, 2), total) // An earlier result of sortedSpans must not change.
+	x.spans = append(make([]Span, 0, 2), total) // An earlier result of sortedSpans must not change.
 }
 
 // addSpans covers the offsets of a group with spans, starting a new span after each large gap. The group's sections and
 // bytes are divided among the spans in proportion to their offsets.
-func (x *partitionIndex) addSpans(window *indexedWindow, g *framev1.SectionGroup, offsets storedlog.Ranges) {
+func (x *partitionIndex) addSpans(window *IndexedWindow, g *framev1.SectionGroup, offsets storedlog.Ranges) {
 	var offsetsInGroup int64
 	for _, r := range offsets {
 		offsetsInGroup += r.Len()
 	}
 	for len(offsets) > 0 {
-		s := span{Range: offsets[0], window: window, absentFrom: g.GetAbsentFrom()}
+		s := Span{Range: offsets[0], Window: window, AbsentFrom: g.GetAbsentFrom()}
 		for len(offsets) > 0 {
 			next := offsets[0]
 			gap := next.First - s.Last
@@ -116,7 +116,7 @@ func (x *partitionIndex) addSpans(window *indexedWindow, g *framev1.SectionGroup
 			s.offsets += next.Len()
 			offsets = offsets[1:]
 		}
-		s.sections = scale(g.GetSections(), s.offsets, offsetsInGroup)
+		s.Sections = scale(g.GetSections(), s.offsets, offsetsInGroup)
 		s.bytes = scale(g.GetBytes(), s.offsets, offsetsInGroup)
 		x.spans = append(x.spans, s)
 	}
@@ -126,8 +126,8 @@ func (x *partitionIndex) addSpans(window *indexedWindow, g *framev1.SectionGroup
 func scale(n, part, whole int64) int64 { return int64(float64(n) * (float64(part) / float64(whole))) }
 
 // sortedSpans returns the spans by first offset. Later calls to add do not modify the result.
-func (x *partitionIndex) sortedSpans() []span {
-	slices.SortFunc(x.spans, func(a, b span) int { return cmp.Compare(a.First, b.First) })
+func (x *partitionIndex) sortedSpans() []Span {
+	slices.SortFunc(x.spans, func(a, b Span) int { return cmp.Compare(a.First, b.First) })
 	x.spans = slices.Clip(x.spans)
 	return x.spans
 }

@@ -16,7 +16,7 @@ type Log struct {
 	Partition
 	storedlog.Log
 	// Sections lists all stored offsets, including duplicates and truncated records. An element stands for several
-	// consecutive sections and does not locate them. Use ReadBatches to read the records.
+	// consecutive sections and does not locate them. Package logreader reads the records.
 	Sections []storedlog.Section
 	// Offsets selects the records. By default, it has all that Kafka has not deleted.
 	Offsets storedlog.Range
@@ -32,10 +32,10 @@ type Log struct {
 	// Doubt is the reason why the log's end offset is unknown, or empty.
 	Doubt string
 
-	// isDeselected reports whether the leader no longer selects the partition's topic.
-	isDeselected bool
-	// isIneligible reports whether the leader selects the topic, but cannot upload it.
-	isIneligible bool
+	// IsDeselected reports whether the leader no longer selects the partition's topic.
+	IsDeselected bool
+	// IsIneligible reports whether the leader selects the topic, but cannot upload it.
+	IsIneligible bool
 	// copyID is the topic ID in the entries of the sections. See [Log.IsCopy].
 	copyID TopicID
 	// isCopied reports whether the leader backs up the partition as copies.
@@ -58,8 +58,8 @@ type Log struct {
 	firstExpected int64
 	// highWatermarks has the highest high watermark in the sections of each leader, by its leader epoch.
 	highWatermarks map[int32]int64
-	// spans locates the offsets for ReadBatches. It is sorted by first offset.
-	spans []span
+	// spans is the result of Spans.
+	spans []Span
 	// firstUpload and lastUpload are the results of Uploads.
 	firstUpload, lastUpload time.Time
 }
@@ -113,7 +113,7 @@ func (c *Catalog) logOf(p Partition, storedID TopicID, pin *framev1.Pin) Log {
 	}
 	l.divergence = divergenceOf(c.Pins.later[partitionKey{p.TopicID, p.ID}], l.Epochs[len(l.Epochs)-1].Epoch)
 	l.Offsets = storedlog.Range{First: max(l.Start, l.Released), Last: storedlog.MaxOffset}
-	l.retained = max(l.retained, c.earlierPins.Of(p.TopicID, p.ID).GetLogStartOffset())
+	l.retained = max(l.retained, c.EarlierPins.Of(p.TopicID, p.ID).GetLogStartOffset())
 	return l
 }
 
@@ -139,8 +139,8 @@ func (l *Log) applyPin(pin *framev1.Pin) {
 	l.Committed = min(pin.GetHighWatermark(), validBelow)
 	l.skipped = skippedWithin(pin, storedlog.Range{Last: validBelow - 1})
 	l.EvidenceTime = PinTime(pin)
-	l.isDeselected = !IsSelected(pin)
-	l.isIneligible = IsSelected(pin) && !pin.GetBackedUp() && !IsCopied(pin)
+	l.IsDeselected = !IsSelected(pin)
+	l.IsIneligible = IsSelected(pin) && !pin.GetBackedUp() && !IsCopied(pin)
 }
 
 // truncationDoubt returns the reason why a pin may describe another version of the log than the stored one, or "". If the
@@ -247,3 +247,6 @@ func (l *Log) Bytes(offsets storedlog.Range) int64 {
 
 // Uploads returns the first and the last minute of the windows that have sections of the log. Both are zero if there are none.
 func (l *Log) Uploads() (first, last time.Time) { return l.firstUpload, l.lastUpload }
+
+// Spans locates the stored offsets. The result is sorted by first offset, and the caller must not modify it.
+func (l *Log) Spans() []Span { return l.spans }

@@ -36,7 +36,7 @@ func TestTruncatedLogNeedsItsLastRecord(t *testing.T) {
 			f.HighWatermark = new(int64(10))
 			for offset := range int64(10) {
 				if offset != test.missingOffset {
-					putRecords(f, nil, offset, offset)
+					f.PutRecords(nil, offset, offset)
 				}
 			}
 			pin := &framev1.Pin{
@@ -64,9 +64,9 @@ func TestLogKeepsItsEarliestStart(t *testing.T) {
 	for _, laterStart := range []int64{2, 5} {
 		f := catalogtest.New(t)
 		f.LogStart = 2
-		putRecords(f, nil, 5, 5)
+		f.PutRecords(nil, 5, 5)
 		f.LogStart = laterStart
-		putRecords(f, nil, 6, 6)
+		f.PutRecords(nil, 6, 6)
 		require.EqualValues(t, 2, readLogs(t, f)[0].retained, "the later log start offset is %d", laterStart)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"path"
 	"regexp"
@@ -300,6 +301,9 @@ func (p *Pins) Of(topic TopicID, partition int32) *framev1.Pin {
 	return p.latest[partitionKey{topic, partition}]
 }
 
+// All yields the latest pin of each partition, in no order.
+func (p *Pins) All() iter.Seq[*framev1.Pin] { return maps.Values(p.latest) }
+
 // Retains reports whether the log may have the records of a section. That is so unless the section's topic was deleted, or
 // both the partition's latest pin and its latest durable pin prove that its offsets are no longer required. The pin of a copy stays as it
 // was when the copy ended, so the pins of its source count too.
@@ -327,4 +331,23 @@ func pinRetains(pin *framev1.Pin, e *framev1.Entry) bool {
 		return true // A later leader may have restarted the log at a lower offset.
 	}
 	return e.GetLastOffset() >= pin.GetLogStartOffset() // Tiered records stay, because Kafka deletes them together with their topic.
+}
+
+// DeletionTimes returns when each topic was deleted, by the count of the live brokers' sequence numbers. That count omits the time for
+// which a daemon was stopped, as GC does.
+func (p *Pins) DeletionTimes(now time.Time) map[TopicID]time.Time {
+	times := map[TopicID]time.Time{}
+	for broker, set := range p.sets {
+		if now.Sub(p.ReportedAt(broker)) > LiveAge {
+			continue
+		}
+		for _, deleted := range set.GetDeletedTopics() {
+			age := time.Duration(p.listing.sequences[broker][0]-deleted.GetSequence()) * time.Second
+			id, deletedAt := TopicID(deleted.GetTopicId()), p.ReportedAt(broker).Add(-age)
+			if earliest, isKnown := times[id]; !isKnown || deletedAt.Before(earliest) {
+				times[id] = deletedAt
+			}
+		}
+	}
+	return times
 }

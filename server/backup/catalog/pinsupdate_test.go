@@ -10,6 +10,8 @@ import (
 	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
 )
 
+const day = 24 * time.Hour
+
 // storeReport stores a report of a broker whose daemons have run for the given time, and returns the resulting pins.
 func storeReport(t *testing.T, f *catalogtest.Fixture, broker int32, uptime time.Duration, report *framev1.PinSet, e DeletionExpiry) *Pins {
 	pins, err := ReadPins(t.Context(), f.Quorum(), catalogtest.Cluster)

@@ -7,10 +7,7 @@ import (
 	"iter"
 
 	"github.com/walbridge/walbridge/backends"
-	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
-	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/format/frame"
-	"github.com/walbridge/walbridge/server/format/segment"
 )
 
 // The read-ahead in bytes of a scan with frame.IndexOnly, and of a scan with frame.Whole.
@@ -27,7 +24,7 @@ const (
 func Frames(
 	ctx context.Context, store Store, object backends.Object, depth frame.Depth,
 ) iter.Seq2[frame.Scanned, error] {
-	r := &objectReader{ctx: ctx, store: tierOf(store, object.IsArchived), Object: object, readAhead: indexScanReadAhead}
+	r := &objectReader{ctx: ctx, store: TierOf(store, object.IsArchived), Object: object, readAhead: indexScanReadAhead}
 	if depth == frame.Whole {
 		r.readAhead = fullScanReadAhead
 	}
@@ -151,29 +148,4 @@ func (r *objectReader) readValid(p []byte, off int64, valid func([]byte) error) 
 func IsLost(err error) bool {
 	return errors.Is(err, backends.ErrNotFound) || errors.Is(err, backends.ErrRange) ||
 		errors.Is(err, backends.ErrChecksum)
-}
-
-// readSection returns a section's bytes after verifying every record batch.
-func readSection(ctx context.Context, store Store, s *storedlog.Section) ([]byte, error) {
-	return tierOf(store, s.IsArchived).ReadValid(ctx, s.Object, int(s.Length), s.Position, func(p []byte) error {
-		return verifySection(s, p)
-	})
-}
-
-// verifySection verifies that the bytes are the record batches that the section's entry describes.
-func verifySection(s *storedlog.Section, p []byte) error {
-	e := &framev1.Entry{Restorable: true, BaseOffset: s.First, LastOffset: s.Last, Length: s.Length}
-	for _, l := range s.Leader.Epochs {
-		e.Lineage = append(e.Lineage, &framev1.EpochStart{Epoch: l.Epoch, StartOffset: l.Start})
-	}
-	c := segment.NewCheck(e)
-	c.Add(p)
-	crc, err := c.Finish()
-	if err == nil && crc != s.CRC32C {
-		err = fmt.Errorf("CRC-32C %08x, want %08x", crc, s.CRC32C)
-	}
-	if err != nil {
-		return fmt.Errorf("%w: %w", backends.ErrChecksum, err)
-	}
-	return nil
 }

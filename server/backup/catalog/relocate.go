@@ -12,6 +12,7 @@ import (
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/format/recordbatch"
 )
 
 const (
@@ -36,7 +37,7 @@ func (m Moved) key() partitionKey { return partitionKey{m.TopicID, m.Partition} 
 
 // windows returns the directories that may have the batches, in the order in which GC moves them.
 func (m Moved) windows() (dirs []string) {
-	for dir := path.Dir(m.Object); dir != ""; dir = parentDir(dir) {
+	for dir := path.Dir(m.Object); dir != ""; dir = ParentDir(dir) {
 		dirs = append(dirs, dir)
 	}
 	return dirs
@@ -179,7 +180,7 @@ func (f *Fetcher) scanSections(ctx context.Context, dir string, visit func(locat
 // readMoved passes the wanted batches of a section to use, or fails with errOtherBatches.
 func (f *Fetcher) readMoved(ctx context.Context, s locatedSection, m Moved, use func([]byte) error) error {
 	return f.read(ctx, s.object, s.framePosition+int64(s.position), int64(s.length), s.verify, func(section []byte) error {
-		batches, _ := selectBatches(section, m.Offsets)
+		batches, _ := SelectBatches(section, m.Offsets)
 		if int64(len(batches)) != m.Length {
 			return errOtherBatches
 		}
@@ -222,4 +223,20 @@ func (c *lastSections) forget(dirs []string) {
 	for _, dir := range dirs {
 		delete(c.windows, dir)
 	}
+}
+
+// SelectBatches returns the batches of a section that overlap the offsets, and their last offset.
+func SelectBatches(section []byte, offsets storedlog.Range) (batches []byte, lastOffset int64) {
+	var start, end int
+	for batch, header := range recordbatch.All(section) {
+		if header.BaseOffset > offsets.Last {
+			break
+		}
+		end += len(batch)
+		lastOffset = header.LastOffset
+		if lastOffset < offsets.First {
+			start = end
+		}
+	}
+	return section[start:end], lastOffset
 }

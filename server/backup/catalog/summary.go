@@ -369,7 +369,7 @@ func readChecksummed(ctx context.Context, store Store, o backends.Object) ([]byt
 	if messageBytes < 0 || messageBytes > maxMessageBytes {
 		return nil, fmt.Errorf("%w: %s has %d bytes", backends.ErrChecksum, o.Name, o.Size)
 	}
-	content, err := tierOf(store, o.IsArchived).ReadValid(ctx, o.Name, int(o.Size), 0, VerifyChecksummed)
+	content, err := TierOf(store, o.IsArchived).ReadValid(ctx, o.Name, int(o.Size), 0, VerifyChecksummed)
 	if err != nil {
 		return nil, err
 	}

@@ -6,8 +6,8 @@ import (
 	"github.com/walbridge/walbridge/server/backup/archive"
 )
 
-// tierOf returns the store from which to read an object or a window. For archived data, that saves a request to each zonal bucket.
-func tierOf(store Store, isArchived bool) Store {
+// TierOf returns the store from which to read an object or a window. For archived data, that saves a request to each zonal bucket.
+func TierOf(store Store, isArchived bool) Store {
 	if tiered, hasArchive := store.(*archive.TieredBucket); hasArchive && isArchived {
 		return archive.Only{Bucket: tiered.Archive}
 	}

@@ -118,8 +118,8 @@ func (l *Log) Current(v Verdict) (_ Verdict, isShorter bool) {
 	return v, l.isTruncated
 }
 
-// isWhole reports whether the buckets list all records that the backup must have now.
-func (l *Log) isWhole() bool {
+// IsWhole reports whether the buckets list all records that the backup must have now.
+func (l *Log) IsWhole() bool {
 	current, isShorter := l.Current(l.Plan())
 	return current.IsComplete() && !isShorter
 }
@@ -135,11 +135,11 @@ func (l *Log) explainGap(gap storedlog.Range, unreadable []Gap) string {
 		return unreadable[i].Reason
 	case gap.Last < l.WholeFrom && gap.Last >= l.Start:
 		return "they were in tiered storage when the backup began"
-	case l.isIneligible && gap.Last == l.Committed-1:
+	case l.IsIneligible && gap.Last == l.Committed-1:
 		return IneligibleReason
 	case l.isCopied && gap.Last == l.Committed-1:
 		return "no complete copy of this compacted partition has them"
-	case l.isDeselected && gap.Last == l.Committed-1:
+	case l.IsDeselected && gap.Last == l.Committed-1:
 		return "the topic is no longer backed up"
 	}
 	return "not found in any reachable bucket"

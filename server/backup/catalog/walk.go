@@ -1,7 +1,6 @@
 package catalog
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -131,20 +130,12 @@ func (d Dir) child(name string) (_ Dir, ok bool) {
 	}
 }
 
-// parentDir returns the directory into which GC may have merged a window, or "" for a day.
-func parentDir(dir string) string {
+// ParentDir returns the directory into which GC may have merged a window, or "" for a day.
+func ParentDir(dir string) string {
 	cluster, window, _ := frame.ParseWindow(dir) // The catalog contains only valid names.
 	parent, hasParent := window.Parent()
 	if !hasParent {
 		return ""
 	}
 	return parent.Dir(cluster)
-}
-
-// compareByTime defines the storage order of objects, and that of windows. The last part of their names sorts by time.
-//
-// By their whole names, the merged windows would follow the newer minutes. Each partition would then read the minutes alone as soon
-// as it reached them, instead of sharing the requests with the other partitions.
-func compareByTime(a, b string) int {
-	return cmp.Or(strings.Compare(path.Base(a), path.Base(b)), strings.Compare(a, b))
 }

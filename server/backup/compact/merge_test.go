@@ -19,6 +19,7 @@ import (
 	"github.com/walbridge/walbridge/backends/quorum"
 	"github.com/walbridge/walbridge/internal/sim"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/recovery/logreader"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
@@ -88,8 +89,8 @@ func read(t *testing.T, store catalog.Store, opts readOptions) (result readLog) 
 	if opts.includesDeleted {
 		l.IncludeDeleted()
 	}
-	all := []catalog.Selection{{Log: &l, Range: l.Known()}}
-	require.NoError(t, catalog.ReadBatches(t.Context(), store, all, func(_ int, c catalog.Chunk) error {
+	all := []logreader.Selection{{Log: &l, Range: l.Known()}}
+	require.NoError(t, logreader.Read(t.Context(), store, all, func(_ int, c logreader.Chunk) error {
 		result.batches = append(result.batches, c.Batches...)
 		if c.Lost != nil {
 			result.lost = append(result.lost, c.Range)
@@ -290,12 +291,12 @@ func TestReadsFollowTheTime(t *testing.T) {
 	}
 	c := catalog.New(catalogtest.Cluster, f.Quorum(), func(catalog.Partition) bool { return true })
 	require.NoError(t, c.Read(t.Context()))
-	var all []catalog.Selection
+	var all []logreader.Selection
 	for _, l := range c.Logs() {
-		all = append(all, catalog.Selection{Log: &l, Range: l.Known()})
+		all = append(all, logreader.Selection{Log: &l, Range: l.Known()})
 	}
 	counting := &interruptedStore{Store: f.Quorum()}
-	require.NoError(t, catalog.ReadBatches(t.Context(), counting, all, func(_ int, c catalog.Chunk) error { return c.Lost }))
+	require.NoError(t, logreader.Read(t.Context(), counting, all, func(_ int, c logreader.Chunk) error { return c.Lost }))
 	const requestsPerWindow = 6
 	require.LessOrEqual(t, -counting.callsLeft, requestsPerWindow*(partitions+minutes+2))
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/walbridge/walbridge/backends/mem"
 	"github.com/walbridge/walbridge/backends/quorum"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/recovery/logreader"
 	"github.com/walbridge/walbridge/server/backup/archive"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
@@ -123,12 +124,12 @@ func (fx *fixture) putOtherPins(content []byte, zones ...int) {
 func readOffsets(t *testing.T, store catalog.Store) map[int32][]int64 {
 	c := catalog.New(cluster, store, func(catalog.Partition) bool { return true })
 	require.NoError(t, c.Read(t.Context()))
-	var all []catalog.Selection
+	var all []logreader.Selection
 	for _, l := range c.Logs() {
-		all = append(all, catalog.Selection{Log: &l, Range: storedlog.Range{Last: 1 << 60}})
+		all = append(all, logreader.Selection{Log: &l, Range: storedlog.Range{Last: 1 << 60}})
 	}
 	offsets := map[int32][]int64{}
-	require.NoError(t, catalog.ReadBatches(t.Context(), store, all, func(i int, c catalog.Chunk) error {
+	require.NoError(t, logreader.Read(t.Context(), store, all, func(i int, c logreader.Chunk) error {
 		for _, h := range recordbatch.All(c.Batches) {
 			offsets[all[i].Log.ID] = append(offsets[all[i].Log.ID], h.BaseOffset)
 		}

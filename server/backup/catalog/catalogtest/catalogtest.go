@@ -161,3 +161,12 @@ func (f *Fixture) Quorum() *quorum.Bucket {
 	require.NoError(f.t, err)
 	return q
 }
+
+// PutRecords stores a section that has one batch of one record for each offset from first to last.
+func (f *Fixture) PutRecords(mutate Mutation, first, last int64) {
+	var batches []byte
+	for offset := first; offset <= last; offset++ {
+		batches = append(batches, segmenttest.Batch(offset, 1, 0, 5)...)
+	}
+	f.PutFrame(mutate, f.Section(0, batches, first, last))
+}

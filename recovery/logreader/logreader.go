@@ -1,4 +1,5 @@
-package catalog
+// Package logreader reads the record batches of the logs that a [catalog.Catalog] has indexed.
+package logreader
 
 import (
 	"context"
@@ -9,17 +10,17 @@ import (
 	"sync/atomic"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
-	"github.com/walbridge/walbridge/server/format/recordbatch"
 )
 
-// maxStepSections bounds the memory of ReadBatches, which works in steps. Each step scans the indexes of some windows, and
+// maxStepSections bounds the memory of Read, which works in steps. Each step scans the indexes of some windows, and
 // then reads the sections that it found. A step exceeds the limit only to finish a window. A section takes about 100 bytes.
 const maxStepSections = 100_000
 
 // Selection is a range of offsets of a log. Batches are never split.
 type Selection struct {
-	Log *Log
+	Log *catalog.Log
 	storedlog.Range
 }
 
@@ -32,13 +33,13 @@ type Chunk struct {
 	Lost error
 }
 
-// ReadBatches passes the stored records of each selection to yield in offset order, and stops if yield fails. The
+// Read passes the stored records of each selection to yield in offset order, and stops if yield fails. The
 // argument i is the index of the selection. Calls to yield are sequential, and Batches is valid only during the call.
 // If a section is unreadable, its records are taken from duplicates. Offsets that were never stored are skipped.
 //
-// ReadBatches reads the indexes of only the windows that contain selected offsets. Partitions share windows and
+// Read reads the indexes of only the windows that contain selected offsets. Partitions share windows and
 // objects, so one call for all partitions is much cheaper than one call for each.
-func ReadBatches(ctx context.Context, store Store, selections []Selection, yield func(i int, c Chunk) error) error {
+func Read(ctx context.Context, store catalog.Store, selections []Selection, yield func(i int, c Chunk) error) error {
 	cursors := make([]*cursor, len(selections))
 	var totalBytes int64
 	for i, s := range selections {
@@ -62,7 +63,7 @@ type cursor struct {
 	Selection
 	yield func(Chunk) error
 	// spans have not been scanned yet.
-	spans []span
+	spans []catalog.Span
 	// sections were found by the scans, and have not been read yet.
 	sections []storedlog.Section
 	// failures records why offsets were unreadable. A failure is reported only if no duplicate has the offsets.
@@ -81,8 +82,8 @@ func newCursor(s Selection, yield func(Chunk) error) *cursor {
 		lastStored = s.Log.Parts[n-1].Last
 	}
 	c.Last = min(c.Last, lastStored)
-	c.spans = slices.Clip(s.Log.spans) // The cursor never modifies them in place.
-	isUnselected := func(candidate span) bool { return !candidate.Overlaps(c.Range) }
+	c.spans = slices.Clip(s.Log.Spans()) // The cursor never modifies them in place.
+	isUnselected := func(candidate catalog.Span) bool { return !candidate.Overlaps(c.Range) }
 	if slices.ContainsFunc(c.spans, isUnselected) {
 		c.spans = slices.DeleteFunc(slices.Clone(c.spans), isUnselected)
 	}
@@ -100,7 +101,7 @@ func (c *cursor) scannedTo() int64 {
 }
 
 // readStep advances the cursors over the offsets whose sections are known.
-func readStep(ctx context.Context, store Store, cursors []*cursor, ahead *readAhead) (err error) {
+func readStep(ctx context.Context, store catalog.Store, cursors []*cursor, ahead *readAhead) (err error) {
 	parts := make([][]storedlog.Part, len(cursors))
 	for i, c := range cursors {
 		c.needsRescan.Store(false)
@@ -124,11 +125,11 @@ func readStep(ctx context.Context, store Store, cursors []*cursor, ahead *readAh
 
 // use yields a part that has been read. If its section is unreadable, use takes the offsets from duplicates instead. The cursor's later
 // parts stay valid, so no section is read twice.
-func (c *cursor) use(ctx context.Context, store Store, p partData) error {
+func (c *cursor) use(ctx context.Context, store catalog.Store, p partData) error {
 	offsets := storedlog.Range{First: p.First, Last: p.Last}
 	for !c.needsRescan.Load() {
 		switch {
-		case IsLost(p.err):
+		case catalog.IsLost(p.err):
 			c.drop(*p.Section, p.err)
 		case p.err != nil:
 			return p.err
@@ -163,7 +164,7 @@ func (c *cursor) sectionsWithin(offsets storedlog.Range) (sections []storedlog.S
 
 // unreadParts returns the unread parts of some sections, up to a last offset, that no unscanned section can precede. It sorts the
 // sections in place.
-func (c *cursor) unreadParts(ctx context.Context, store Store, sections []storedlog.Section, last int64) ([]storedlog.Part, error) {
+func (c *cursor) unreadParts(ctx context.Context, store catalog.Store, sections []storedlog.Section, last int64) ([]storedlog.Part, error) {
 	log := c.Log.With(sections)
 	if len(log.Conflicting) > 0 {
 		agreed, err := c.agreedSections(ctx, store, log.Conflicting)
@@ -201,7 +202,7 @@ func (c *cursor) drop(s storedlog.Section, err error) {
 
 // scheduleRescan replaces the cursor's sections from a window with a span, which the next step scans first.
 func (c *cursor) scheduleRescan(window string) {
-	rescan := span{Range: storedlog.Range{First: c.First}, window: &indexedWindow{dir: window}}
+	rescan := catalog.Span{Range: storedlog.Range{First: c.First}, Window: &catalog.IndexedWindow{Dir: window}}
 	// The parts of the current step point into c.sections, so it must not be modified in place.
 	var remaining []storedlog.Section
 	for _, s := range c.sections {
@@ -225,7 +226,7 @@ func (c *cursor) yieldPart(p partData) error {
 		return nil
 	}
 	offsets := storedlog.Range{First: c.First, Last: p.Last}
-	batches, lastOffset := selectBatches(p.bytes, offsets)
+	batches, lastOffset := catalog.SelectBatches(p.bytes, offsets)
 	c.First = max(p.Last, lastOffset) + 1 // The last batch may extend beyond the part.
 	return c.yield(Chunk{Range: offsets, Batches: batches})
 }
@@ -254,20 +255,4 @@ func (c *cursor) explainLoss(lost storedlog.Range) error {
 		}
 	}
 	return fmt.Errorf("%w in any reachable bucket", backends.ErrNotFound)
-}
-
-// selectBatches returns the batches of a section that overlap the offsets, and their last offset.
-func selectBatches(section []byte, offsets storedlog.Range) (batches []byte, lastOffset int64) {
-	var start, end int
-	for batch, header := range recordbatch.All(section) {
-		if header.BaseOffset > offsets.Last {
-			break
-		}
-		end += len(batch)
-		lastOffset = header.LastOffset
-		if lastOffset < offsets.First {
-			start = end
-		}
-	}
-	return section[start:end], lastOffset
 }

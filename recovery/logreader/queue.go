@@ -1,4 +1,4 @@
-package catalog
+package logreader
 
 import "container/heap"
 

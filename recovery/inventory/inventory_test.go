@@ -1,4 +1,4 @@
-package catalog
+package inventory
 
 import (
 	"fmt"
@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 )
@@ -16,9 +17,24 @@ import (
 const day = 24 * time.Hour
 
 func readAllTopics(t *testing.T, f *catalogtest.Fixture) []Topic {
-	topics, err := New(catalogtest.Cluster, f.Quorum(), func(Partition) bool { return true }).ReadTopics(t.Context(), day)
+	topics, err := Read(t.Context(), catalog.New(catalogtest.Cluster, f.Quorum(), func(catalog.Partition) bool { return true }), day)
 	require.NoError(t, err)
 	return topics
+}
+
+// storeReport stores a report of a broker whose daemons have run for the given time, and returns the resulting pins.
+func storeReport(
+	t *testing.T, f *catalogtest.Fixture, broker int32, uptime time.Duration, report *framev1.PinSet, e catalog.DeletionExpiry,
+) *catalog.Pins {
+	pins, err := catalog.ReadPins(t.Context(), f.Quorum(), catalogtest.Cluster)
+	require.NoError(t, err)
+	update := pins.Update(broker, report, int64(uptime/time.Second), e)
+	for zone := range f.Buckets {
+		f.Put(zone, update.Name, update.Content)
+	}
+	pins, err = catalog.ReadPins(t.Context(), f.Quorum(), catalogtest.Cluster)
+	require.NoError(t, err)
+	return pins
 }
 
 // reportOf returns the current report of the leader of one of two partitions.
@@ -33,7 +49,7 @@ func reportOf(partition int32, highWatermark int64) *framev1.PinSet {
 // Broker 2 is decommissioned just after a topic's deletion, so its pins of that topic stay forever. GC deletes the records.
 func TestTopicExpiresAlthoughItsLeaderIsDecommissioned(t *testing.T) {
 	deleted := &framev1.PinSet{DeletedTopics: []*framev1.DeletedTopic{{TopicId: catalogtest.TopicID[:]}}}
-	erased := DeletionExpiry{MinAge: 2 * day, IsComplete: true}
+	erased := catalog.DeletionExpiry{MinAge: 2 * day, IsComplete: true}
 	for name, firstReport := range map[string]*framev1.PinSet{"another broker remains": deleted, "a new broker replaces it": {}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -54,8 +70,8 @@ func TestTopicExpiresAlthoughItsLeaderIsDecommissioned(t *testing.T) {
 func TestNewTopicInAnIdleCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := catalogtest.New(t)
-		storeReport(t, f, 1, 0, reportOf(0, 0), DeletionExpiry{})
-		time.AfterFunc(10*time.Second, func() { storeReport(t, f, 2, 0, reportOf(1, 0), DeletionExpiry{}) })
+		storeReport(t, f, 1, 0, reportOf(0, 0), catalog.DeletionExpiry{})
+		time.AfterFunc(10*time.Second, func() { storeReport(t, f, 2, 0, reportOf(1, 0), catalog.DeletionExpiry{}) })
 		defer time.Sleep(time.Minute)
 		require.False(t, readAllTopics(t, f)[0].looksIncomplete())
 	})
@@ -69,12 +85,12 @@ func TestPartitionsAreCompleteAtDifferentReads(t *testing.T) {
 			f.PutFrame(nil, f.Section(partition, catalogtest.Batch(0, offset), offset, offset+1))
 		}
 		upload(0, 0)
-		storeReport(t, f, 1, 0, reportOf(0, 2), DeletionExpiry{})
-		storeReport(t, f, 2, 0, reportOf(1, 2), DeletionExpiry{})
+		storeReport(t, f, 1, 0, reportOf(0, 2), catalog.DeletionExpiry{})
+		storeReport(t, f, 2, 0, reportOf(1, 2), catalog.DeletionExpiry{})
 		start := time.Now()
 		time.AfterFunc(500*time.Millisecond, func() {
 			upload(1, 0)
-			storeReport(t, f, 1, 0, reportOf(0, 4), DeletionExpiry{})
+			storeReport(t, f, 1, 0, reportOf(0, 4), catalog.DeletionExpiry{})
 		})
 		topic := readAllTopics(t, f)[0]
 		require.False(t, topic.looksIncomplete())
@@ -85,7 +101,7 @@ func TestPartitionsAreCompleteAtDifferentReads(t *testing.T) {
 // putPins stores a broker's pins in all buckets.
 func putPins(f *catalogtest.Fixture, broker int32, uptime time.Duration, set *framev1.PinSet) {
 	for zone := range f.Buckets {
-		f.Put(zone, fmt.Sprintf("c/pins/%d-%d", broker, seconds(uptime)), MarshalChecksummed(set))
+		f.Put(zone, fmt.Sprintf("c/pins/%d-%d", broker, int64(uptime/time.Second)), catalog.MarshalChecksummed(set))
 	}
 }
 
@@ -126,7 +142,7 @@ func TestExpiredRecordsAreNotMissingADayAfterALeaderChange(t *testing.T) {
 // The buckets have the offsets from 12 on. A marker explains only the offsets that the latest pin shows as deleted.
 func TestErasureMarkerOfALog(t *testing.T) {
 	markerOf := func(offset int64) []byte {
-		return MarshalChecksummed(&framev1.ErasureMarker{TopicId: catalogtest.TopicID[:], LogStartOffsets: []int64{offset}})
+		return catalog.MarshalChecksummed(&framev1.ErasureMarker{TopicId: catalogtest.TopicID[:], LogStartOffsets: []int64{offset}})
 	}
 	for name, test := range map[string]struct {
 		logStart    int64
@@ -144,7 +160,7 @@ func TestErasureMarkerOfALog(t *testing.T) {
 			f.PutBatches(0, 12, 5, nil)
 			putPins(f, 1, 0, logFrom(0, test.logStart))
 			for i, marker := range test.markers {
-				f.Put(i, ErasureMarkerName(catalogtest.Cluster, catalogtest.TopicID, time.Unix(int64(i), 0)), marker)
+				f.Put(i, catalog.ErasureMarkerName(catalogtest.Cluster, catalogtest.TopicID, time.Unix(int64(i), 0)), marker)
 			}
 			require.Equal(t, test.wantMissing, missingWithDeleted(t, f), name)
 		})
@@ -163,8 +179,8 @@ func TestErasureMarkerOfADeletedTopic(t *testing.T) {
 			putPins(f, 1, 0, set)
 			require.Len(t, readAllTopics(t, f), 1)
 
-			marker := MarshalChecksummed(&framev1.ErasureMarker{TopicId: catalogtest.TopicID[:], TopicDeleted: true})
-			f.Put(0, ErasureMarkerName(catalogtest.Cluster, catalogtest.TopicID, time.Now()), marker)
+			marker := catalog.MarshalChecksummed(&framev1.ErasureMarker{TopicId: catalogtest.TopicID[:], TopicDeleted: true})
+			f.Put(0, catalog.ErasureMarkerName(catalogtest.Cluster, catalogtest.TopicID, time.Now()), marker)
 			require.Len(t, readAllTopics(t, f), wantTopics)
 		})
 	}

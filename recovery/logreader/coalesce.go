@@ -1,14 +1,17 @@
-package catalog
+package logreader
 
 import (
 	"cmp"
 	"context"
 	"errors"
+	"path"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 )
 
@@ -44,7 +47,7 @@ type partData struct {
 
 // readParts calls use for the parts of each log in order, and stops if use fails. Nearby sections are read ahead with
 // one request, even across logs. A slow request delays only its own logs.
-func readParts(ctx context.Context, store Store, plan *readPlan, ahead *readAhead, use func(partData) error) error {
+func readParts(ctx context.Context, store catalog.Store, plan *readPlan, ahead *readAhead, use func(partData) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	ready := make(chan *coalescedRead)
@@ -87,9 +90,9 @@ func (r *coalescedRead) sendInOrder(ctx context.Context, ready chan<- *coalesced
 }
 
 // run reads the parts. If the coalesced read fails or is corrupt, it rereads single sections from any bucket.
-func (r *coalescedRead) run(ctx context.Context, store Store) {
+func (r *coalescedRead) run(ctx context.Context, store catalog.Store) {
 	start := time.Now()
-	data, readErr := tierOf(store, r.isArchived).ReadValid(ctx, r.object, int(r.end-r.start), r.start, nil)
+	data, readErr := catalog.TierOf(store, r.isArchived).ReadValid(ctx, r.object, int(r.end-r.start), r.start, nil)
 	r.duration = time.Since(start)
 	// commonErr fails the remaining parts at once. It is the absence of the object, or the first reread error that is not permanent,
 	// because retrying each part would take minutes.
@@ -111,7 +114,7 @@ func (r *coalescedRead) run(ctx context.Context, store Store) {
 			}
 		}
 		part.bytes, part.err = readSection(ctx, store, part.Section)
-		if part.err != nil && !IsLost(part.err) {
+		if part.err != nil && !catalog.IsLost(part.err) {
 			commonErr = part.err
 		}
 	}
@@ -221,4 +224,12 @@ func endPosition(s *storedlog.Section) int64 { return s.Position + int64(s.Lengt
 
 func isStoredBefore(a, b *storedlog.Section) bool {
 	return cmp.Or(compareByTime(a.Object, b.Object), cmp.Compare(a.Position, b.Position)) < 0
+}
+
+// compareByTime defines the storage order of objects, and that of windows. The last part of their names sorts by time.
+//
+// By their whole names, the merged windows would follow the newer minutes. Each partition would then read the minutes alone as soon
+// as it reached them, instead of sharing the requests with the other partitions.
+func compareByTime(a, b string) int {
+	return cmp.Or(strings.Compare(path.Base(a), path.Base(b)), strings.Compare(a, b))
 }

@@ -1,4 +1,4 @@
-package catalog
+package logreader
 
 import (
 	"bytes"
@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/format/recordbatch"
 )
@@ -15,7 +16,7 @@ import (
 //
 // After a power loss, a leader can write the tail of its log again in the same leader epoch. The two versions then differ only from
 // some batch on. GC joins a version's small sections, so a conflicting section may begin with many batches that are not in doubt.
-func (c *cursor) agreedSections(ctx context.Context, store Store, conflicts [][]storedlog.Section) ([]storedlog.Section, error) {
+func (c *cursor) agreedSections(ctx context.Context, store catalog.Store, conflicts [][]storedlog.Section) ([]storedlog.Section, error) {
 	var agreed []storedlog.Section
 	for _, versions := range conflicts {
 		c.recordFailure(versions[0].Offsets(), fmt.Errorf("%s: %w: stored twice with different bytes", versions[0].Object, backends.ErrChecksum))
@@ -25,7 +26,7 @@ func (c *cursor) agreedSections(ctx context.Context, store Store, conflicts [][]
 			agreed = append(agreed, beginning)
 		case errors.Is(err, backends.ErrNotFound) && !c.vanished[beginning.Object]:
 			c.drop(beginning, err) // GC has moved the version, so the cursor scans its window again.
-		case !IsLost(err):
+		case !catalog.IsLost(err):
 			return nil, err
 		}
 	}
@@ -36,7 +37,7 @@ var errNoCommonBatch = fmt.Errorf("%w: the first batches differ", backends.ErrCh
 
 // commonBeginning returns a section with the leading batches that are identical in all versions. If it cannot read a version, it
 // returns that version and the error.
-func commonBeginning(ctx context.Context, store Store, versions []storedlog.Section) (storedlog.Section, error) {
+func commonBeginning(ctx context.Context, store catalog.Store, versions []storedlog.Section) (storedlog.Section, error) {
 	section := versions[0]
 	common, err := readSection(ctx, store, &section)
 	if err != nil {

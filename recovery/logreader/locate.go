@@ -1,4 +1,4 @@
-package catalog
+package logreader
 
 import (
 	"cmp"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/format/frame"
 )
@@ -20,7 +21,7 @@ type scanRequest struct {
 	cursor  *cursor
 	offsets storedlog.Range
 	// window and absentFrom are those of the span. They are unset in a request for a parent.
-	window     *indexedWindow
+	window     *catalog.IndexedWindow
 	absentFrom uint64
 }
 
@@ -34,12 +35,12 @@ func (r scanRequest) matches(e *framev1.Entry) bool {
 }
 
 // windowRequests holds the requests for one window, by partition.
-type windowRequests map[Partition][]scanRequest
+type windowRequests map[catalog.Partition][]scanRequest
 
 // planStep removes the next spans from the cursors, and returns them as requests by window. Taking the windows in
 // storage order advances all cursors at a similar pace.
 func planStep(cursors []*cursor) map[string]windowRequests {
-	unscanned := queue[*cursor]{isBefore: func(a, b *cursor) bool { return compareByTime(a.spans[0].window.dir, b.spans[0].window.dir) < 0 }}
+	unscanned := queue[*cursor]{isBefore: func(a, b *cursor) bool { return compareByTime(a.spans[0].Window.Dir, b.spans[0].Window.Dir) < 0 }}
 	for _, c := range cursors {
 		if len(c.spans) > 0 {
 			unscanned.add(c)
@@ -48,19 +49,19 @@ func planStep(cursors []*cursor) map[string]windowRequests {
 	windows := map[string]windowRequests{}
 	var sections int64
 	var dir string
-	for unscanned.Len() > 0 && (sections < maxStepSections || unscanned.first().spans[0].window.dir == dir) {
+	for unscanned.Len() > 0 && (sections < maxStepSections || unscanned.first().spans[0].Window.Dir == dir) {
 		c := unscanned.removeFirst()
-		dir = c.spans[0].window.dir
+		dir = c.spans[0].Window.Dir
 		if windows[dir] == nil {
 			windows[dir] = windowRequests{}
 		}
-		for len(c.spans) > 0 && c.spans[0].window.dir == dir {
+		for len(c.spans) > 0 && c.spans[0].Window.Dir == dir {
 			next := c.spans[0]
 			c.spans = c.spans[1:]
 			offsets, _ := next.Intersect(c.Range)
-			request := scanRequest{cursor: c, offsets: offsets, window: next.window, absentFrom: next.absentFrom}
+			request := scanRequest{cursor: c, offsets: offsets, window: next.Window, absentFrom: next.AbsentFrom}
 			windows[dir][c.Log.StoredAs()] = append(windows[dir][c.Log.StoredAs()], request)
-			sections += next.sections
+			sections += next.Sections
 		}
 		if len(c.spans) > 0 {
 			unscanned.add(c)
@@ -71,8 +72,8 @@ func planStep(cursors []*cursor) map[string]windowRequests {
 
 // scanStep scans the windows of the next spans, and adds the sections that it finds to the cursors. GC may have merged a window that has
 // changed since it was indexed, so scanStep then scans that window's parent, and then the parent's parent.
-func scanStep(ctx context.Context, store Store, cursors []*cursor) error {
-	l := &locator{store: store, memory: newIndexBudget()}
+func scanStep(ctx context.Context, store catalog.Store, cursors []*cursor) error {
+	l := &locator{scanner: catalog.NewScanner(store)}
 	windows := planStep(cursors)
 	for len(windows) > 0 {
 		changed, err := l.scanWindows(ctx, windows)
@@ -88,7 +89,7 @@ func scanStep(ctx context.Context, store Store, cursors []*cursor) error {
 func requestsForParents(windows map[string]windowRequests) map[string]windowRequests {
 	parents := map[string]windowRequests{}
 	for dir, byPartition := range windows {
-		parent := parentDir(dir)
+		parent := catalog.ParentDir(dir)
 		if parent == "" {
 			continue
 		}
@@ -119,8 +120,7 @@ func (w windowRequests) include(r scanRequest) {
 
 // locator scans windows for the sections that cursors need.
 type locator struct {
-	store  Store
-	memory *indexBudget
+	scanner *catalog.Scanner
 	// mu guards the cursors.
 	mu sync.Mutex
 }
@@ -129,7 +129,7 @@ type locator struct {
 func (l *locator) scanWindows(ctx context.Context, windows map[string]windowRequests) (changed map[string]windowRequests, _ error) {
 	changed = map[string]windowRequests{}
 	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(windowConcurrency)
+	group.SetLimit(catalog.WindowConcurrency)
 	for dir, requests := range windows {
 		group.Go(func() error {
 			isUnchanged, err := l.scanWindow(ctx, dir, requests)
@@ -144,50 +144,33 @@ func (l *locator) scanWindows(ctx context.Context, windows map[string]windowRequ
 	return changed, group.Wait()
 }
 
-// scanWindow scans a window, and reports whether that still has the objects that its indexed summary has described. If so, it reads only
-// the objects in which the summary has the requested sections.
+// scanWindow adds the sections of a window to the cursors, and reports whether the window is as it was indexed.
 func (l *locator) scanWindow(ctx context.Context, dir string, requests windowRequests) (isUnchanged bool, _ error) {
 	indexed, absentFrom := requests.indexed()
-	store := tierOf(l.store, indexed.isArchived)
-	w, err := ListWindow(ctx, store, dir)
-	if err != nil {
-		return false, err
-	}
-	// Both an object's index and the window's summary have about one entry for each partition.
-	s := &windowScan{store: store, visited: map[string]bool{}, memory: l.memory, indexBytes: max(w.summaryBytes(), indexScanReadAhead)}
-	s.visit = func(o backends.Object, f frame.Scanned) error {
+	indexed.Dir = dir
+	isUnchanged, problems, err := l.scanner.Scan(ctx, indexed, absentFrom, func(o backends.Object, f frame.Scanned) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		requests.addSections(o, f)
-		return nil
-	}
-	if w.hash() == indexed.listing {
-		if err := s.scanNew(ctx, withoutAbsent(w.Objects, absentFrom)); err != nil {
-			return false, err
-		}
-		if s.deleted == 0 && len(s.problems) == 0 {
-			return true, nil
-		}
-	}
-	result, err := s.run(ctx, w)
-	if len(result.problems) > 0 {
+	})
+	if len(problems) > 0 {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		requests.recordProblem(result.problems[0])
+		requests.recordProblem(problems[0])
 	}
-	return false, err
+	return isUnchanged, err
 }
 
 // indexed returns the window as it was indexed, and the bits of the objects that no request needs. Both are zero unless all requests
 // come from the same summary.
-func (w windowRequests) indexed() (_ indexedWindow, absentFrom uint64) {
-	var common *indexedWindow
+func (w windowRequests) indexed() (_ catalog.IndexedWindow, absentFrom uint64) {
+	var common *catalog.IndexedWindow
 	absentFrom = ^uint64(0)
 	for _, requests := range w {
 		for _, request := range requests {
 			common = cmp.Or(common, request.window)
 			if request.window == nil || request.window != common {
-				return indexedWindow{}, 0
+				return catalog.IndexedWindow{}, 0
 			}
 			absentFrom &= request.absentFrom
 		}
@@ -195,20 +178,10 @@ func (w windowRequests) indexed() (_ indexedWindow, absentFrom uint64) {
 	return *common, absentFrom
 }
 
-// withoutAbsent returns the objects of a window's listing whose bits are clear.
-func withoutAbsent(objects []backends.Object, absentFrom uint64) (needed []backends.Object) {
-	for position, o := range objects {
-		if absentFrom&objectBit(position) == 0 {
-			needed = append(needed, o)
-		}
-	}
-	return needed
-}
-
 // addSections adds the sections of a frame to the cursors that need them.
 func (w windowRequests) addSections(o backends.Object, f frame.Scanned) {
 	for _, e := range f.Index.GetEntries() {
-		for _, request := range w[PartitionOf(e)] {
+		for _, request := range w[catalog.PartitionOf(e)] {
 			if request.matches(e) {
 				c := request.cursor
 				c.sections = c.histories.Append(c.sections, e, o.Name, f.Position)
@@ -219,7 +192,7 @@ func (w windowRequests) addSections(o backends.Object, f frame.Scanned) {
 }
 
 // recordProblem records a corrupt object for all requests, because it may have held any of the window's offsets.
-func (w windowRequests) recordProblem(problem Problem) {
+func (w windowRequests) recordProblem(problem catalog.Problem) {
 	for _, requests := range w {
 		for _, request := range requests {
 			request.cursor.recordFailure(request.offsets, fmt.Errorf("%w: %s", backends.ErrChecksum, problem.Error))
