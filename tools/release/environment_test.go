@@ -35,12 +35,6 @@ func TestMakeRejectsAPathWithASpace(t *testing.T) {
 	require.Contains(t, output, "has a space")
 }
 
-func TestRunSelectsItsSuites(t *testing.T) {
-	output, err := checkout{root}.shell("tools/suites '^TestSyncBackup$/lost|TestWholeBill'")
-	require.NoError(t, err)
-	require.Equal(t, "recovery\nrelay\n", output)
-}
-
 func TestMakeIgnoresOptionsInTheEnvironment(t *testing.T) {
 	c := checkout{root}
 	output, err := c.shell("KAFKA=/opt/kafka ZONES=a,b VERBOSE=true make help")

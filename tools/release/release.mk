@@ -24,6 +24,23 @@ stage-%:
 release-steps:
 	@printf '%s\n' $(STEPS)
 
+# The prerequisites of the steps.
+.PHONY: brokers gcs-server
+brokers: build agent install-kafka
+gcs-server: $(BIN)/fake-gcs-server
+
+# install-NAME runs the installer of a directory of the harness.
+install-%:
+	@$(HARNESS)/$*/install
+
+# need-TOOL fails if a tool is missing, and need-root unless the user is root.
+need-%:
+	@tools/need $*
+
+# debian-TOOL installs the Debian packages of a tool that only the release tier needs.
+debian-%:
+	@.ci/install $*
+
 # The recipes of the steps. The -run pattern has an alternative for each test, so that tools/testgate fails the step if a
 # test does not run.
 go-step = WALBRIDGE_KAFKA=$(KAFKA) WALBRIDGE_ROUNDS=$(ROUNDS) WALBRIDGE_RUN=$${WALBRIDGE_RUN:-'$(call run-pattern,$(2))'} \

@@ -212,7 +212,7 @@ step-unit-simulations: install-kafka
 NIGHTLY_STEPS += unit-repeats
 step-unit-repeats: ROUNDS = 20
 step-unit-repeats: build
-	$(call rounds-step,tools/repeat go $(ROUNDS) '^($(OMITTED_TESTS))$$')
+	$(call rounds-step,tools/repeat go $(ROUNDS) '$(shell FULL=$(FULL) tools/suites omitted-tests)')
 
 # The Java unit tests of `make test`, 30 times, in random order, and beside a busy core.
 NIGHTLY_STEPS += java-repeats

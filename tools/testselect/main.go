@@ -1,4 +1,4 @@
-// Command testselect finds the Go and Java unit tests that a pattern of `go test -run` selects, for tools/test-selected. In
+// Command testselect finds the Go and Java unit tests that a pattern of `go test -run` selects, for tools/suites. In
 // Java, the pattern's first level matches the simple name of a class, and its second level a method. The command fails if
 // an alternative of the pattern matches no test.
 //
