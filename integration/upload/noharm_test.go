@@ -4,6 +4,7 @@ package upload_test
 
 import (
 	"context"
+	"errors"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -84,6 +85,10 @@ func (s *noHarmSuite) testCompactedTopic(t *testing.T) {
 		return isUploaded
 	})
 	require.Empty(t, m.IneligibleTopics)
+
+	// The suite then requires that the broker uploads only its two topics again.
+	deleted, err := s.Admin().DeleteTopic(t.Context(), topic)
+	require.NoError(t, errors.Join(err, deleted.Err))
 }
 
 // testSASLListener shows that the agent needs no Kafka credentials to upload the exact log.
