@@ -2,7 +2,9 @@ package recovery
 
 import (
 	"encoding/json"
+	"errors"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -29,6 +31,14 @@ import (
 //     The broker then lost its disk, was restored, and received "restored".
 //   - deleted received "recoverable", and was deleted.
 const baselineFile, baselineArchiveFile = "testdata/bucket-0.1.0.json", "testdata/archive-0.1.0.json"
+
+// copiesFile has a bucket with settings, groups and copies, which Walbridge 0.1.0 wrote for two real brokers. Never change or regenerate it
+// either. Both topics had one partition and RF=2:
+//
+//   - orders received "read", the transactions "aborted" and "committed", and "last". The group billing had read the first record.
+//   - table was cleaned to "c=1", the tombstone of b, "d=1", "a=3" and "e=1", and broker 1 copied it. Broker 2 took over, made a second
+//     copy, and received "c=2" and the tombstone of d. The group billing had read "d=1".
+const copiesFile = "testdata/bucket-0.1.0-copies.json"
 
 const (
 	baselineCluster = "KEIREpvDLsavq82aXE1ADg"
@@ -82,6 +92,32 @@ func TestUpgrade(t *testing.T) {
 			require.Equal(t, tc.want, s.targetValues())
 		})
 	}
+
+	t.Run("settings, groups and copies", func(t *testing.T) {
+		s := newReplayScene(t, "")
+		_, _, err := s.cluster.AddNode(-1, 9093)
+		require.NoError(t, err)
+		loadObjects(t, copiesFile, s.Buckets[:]...)
+		s.Topic, s.ToTopic, s.AllTopics = "", "", true
+		report, err := s.job.Replay(t.Context(), s.ReplayOptions)
+		require.NotNil(t, report, err)
+		var text strings.Builder
+		require.NoError(t, errors.Join(err, report.WriteText(&text)), &text)
+		require.True(t, report.OK, &text)
+
+		s.ToTopic = "orders"
+		require.Equal(t, "read committed last", s.targetValues())
+		require.Equal(t, "committed last", s.unread("billing"))
+		require.Equal(t, map[string]string{
+			"max.message.bytes": "2000000", "retention.ms": "-1",
+			"cleanup.policy": "delete", "retention.bytes": "-1", // The topic inherited these, and the fake cluster has no such defaults.
+		}, s.targetOverrides())
+
+		s.ToTopic = "table"
+		require.Equal(t, []string{"c=1", "", "d=1", "a=3", "e=1", "c=2", ""}, s.consumeTarget()[0])
+		require.Equal(t, "a=3 e=1 c=2 ", s.unread("billing"))
+		require.Subset(t, s.targetOverrides(), map[string]string{"cleanup.policy": "compact", "segment.ms": "100"})
+	})
 
 	t.Run("restore", func(t *testing.T) {
 		s := newScene(t)
