@@ -161,8 +161,8 @@ func javaProducer(t *trial, bed *testbed.Testbed, topic string) load.SteadyConfi
 	return load.SteadyConfig{Topic: topic, Rate: javaProducerRate, Bytes: clients.RecordBytes, Program: program}
 }
 
-// backupWindow is one measurement of a steady load on broker 1.
-type backupWindow struct {
+// backupMeasurement is one measurement of a steady load on broker 1.
+type backupMeasurement struct {
 	// latencies are in ms.
 	latencies                       []float64
 	writesPerSecond, bytesPerSecond float64
@@ -172,7 +172,7 @@ type backupWindow struct {
 }
 
 // observeBackup warms up with a load whose records arrive at random times, and then measures it.
-func observeBackup(t *trial, bed *testbed.Testbed, cfg load.SteadyConfig) (w backupWindow) {
+func observeBackup(t *trial, bed *testbed.Testbed, cfg load.SteadyConfig) (w backupMeasurement) {
 	const warmUpSeconds, duration = 6, 8 * time.Second
 	cfg.Client, cfg.Partitions = bed.Client(), backupPartitions
 	cfg.Poisson, cfg.Scatter, cfg.Pipelined = true, true, true

@@ -18,9 +18,9 @@ import (
 const (
 	// neighborRate is the bulk traffic next to the clients, in bytes per second.
 	neighborRate = 5e6
-	// throughputWindow is the duration of a throughput workload on stock Kafka.
-	throughputWindow = 2 * time.Second
-	stepTimeout      = 2 * time.Minute
+	// throughputDuration is the duration of a throughput workload on stock Kafka.
+	throughputDuration = 2 * time.Second
+	stepTimeout        = 2 * time.Minute
 )
 
 var partitionCounts = []int{1, 12}
@@ -36,7 +36,7 @@ type clientCluster struct {
 
 // stepResult holds the result of each workload of a step.
 type stepResult struct {
-	window
+	measurement
 	values []float64
 }
 
@@ -70,7 +70,7 @@ func clientsGroup(t *trial) []Row {
 	relay, stock := start(startWalbridge(t, m, walbridgeOptions{})), start(startStock(t, m))
 
 	for _, s := range saturating {
-		megabytes := stock.runStep(t, s)[0] * throughputWindow.Seconds()
+		megabytes := stock.runStep(t, s)[0] * throughputDuration.Seconds()
 		s[0].Count = int(megabytes * 1e6 / clients.RecordBytes)
 	}
 	rates := compareSteps(t, relay, stock, saturating, "MB/s")
@@ -134,7 +134,7 @@ func planSteps() (paced, saturating []step) {
 func compareSteps(t *trial, relay, stock clientCluster, steps []step, unit string) (rows []Row) {
 	for _, s := range steps {
 		ours, theirs := interleave(3, relay, stock, func(c clientCluster) stepResult { return c.measureStep(t, s) })
-		share := meanOf(ours, func(r stepResult) float64 { return viaStore(bulkTopic)(r.window) })
+		share := meanOf(ours, func(r stepResult) float64 { return viaStore(bulkTopic)(r.measurement) })
 		for i, w := range s {
 			value := func(r stepResult) float64 { return r.values[i] }
 			row := medianRow(w.String(), unit, valuesOf(ours, value), valuesOf(theirs, value))
@@ -157,7 +157,7 @@ func (c clientCluster) measureStep(t *trial, s step) (r stepResult) {
 	t.scope(func(t *trial) {
 		bulk := c.startBulk(t, neighborRate)
 		t.sleep(time.Second / 2)
-		r.window = c.observe(t, []*producer{bulk}, func() { r.values = c.runStep(t, s) })
+		r.measurement = c.observe(t, []*producer{bulk}, func() { r.values = c.runStep(t, s) })
 	})
 	assert.Positive(t, r.rate(), "%v: the bulk rate", s)
 	return r

@@ -130,7 +130,7 @@ func (c *cluster) brokerPIDs() (pids []int) {
 	return pids
 }
 
-// counters holds a cluster's cumulative counters, or their change over a window.
+// counters holds a cluster's cumulative counters, or their change over a measurement.
 type counters struct {
 	// brokerCPU excludes JIT compilation.
 	brokerCPU, daemonCPU time.Duration
@@ -183,8 +183,8 @@ func (c *cluster) readThreads(t *trial) threadCounts {
 	return counts
 }
 
-// window is one measurement of a cluster.
-type window struct {
+// measurement describes a cluster during one action.
+type measurement struct {
 	counters
 	kernelCounts
 	seconds, busy float64
@@ -193,14 +193,14 @@ type window struct {
 }
 
 // observe measures the cluster and its producers while action runs.
-func (c *cluster) observe(t *trial, producers []*producer, action func()) window {
+func (c *cluster) observe(t *trial, producers []*producer, action func()) measurement {
 	threadsBefore := c.readThreads(t)
 	busy, before, start := c.machine.measureBusy(t), c.readCounters(t), time.Now()
 	for _, p := range producers {
 		p.take()
 	}
 	action()
-	w := window{acks: map[string]acks{}, seconds: time.Since(start).Seconds()}
+	w := measurement{acks: map[string]acks{}, seconds: time.Since(start).Seconds()}
 	for _, p := range producers {
 		w.acks[p.topic] = p.take()
 	}
@@ -217,20 +217,20 @@ func (c *cluster) observe(t *trial, producers []*producer, action func()) window
 	return w
 }
 
-func (w window) busyShare() float64 { return w.busy }
+func (w measurement) busyShare() float64 { return w.busy }
 
-// compareWindows returns a row with the median and the spread of one quantity. theirs is empty if there is no baseline.
-func compareWindows(name, unit string, ours, theirs []window, quantity func(window) float64) Row {
+// compareMeasurements returns a row with the median and the spread of one quantity. theirs is empty if there is no baseline.
+func compareMeasurements(name, unit string, ours, theirs []measurement, quantity func(measurement) float64) Row {
 	row := medianRow(name, unit, valuesOf(ours, quantity), valuesOf(theirs, quantity))
-	row.Busy = meanOf(ours, window.busyShare)
+	row.Busy = meanOf(ours, measurement.busyShare)
 	return row
 }
 
 // cores returns the CPU use of the brokers and daemons.
-func (w window) cores() float64 { return (w.brokerCPU + w.daemonCPU).Seconds() / w.seconds }
+func (w measurement) cores() float64 { return (w.brokerCPU + w.daemonCPU).Seconds() / w.seconds }
 
 // rate returns the acknowledged bytes per second.
-func (w window) rate() (rate float64) {
+func (w measurement) rate() (rate float64) {
 	for _, a := range w.acks {
 		rate += a.bytes / w.seconds
 	}
@@ -238,6 +238,6 @@ func (w window) rate() (rate float64) {
 }
 
 // viaStore returns a function for the share of a topic's replicated bytes that used the store.
-func viaStore(topic string) func(window) float64 {
-	return func(w window) float64 { return w.stored[topic] / max(1, w.acks[topic].bytes*crossAZFollowers) }
+func viaStore(topic string) func(measurement) float64 {
+	return func(w measurement) float64 { return w.stored[topic] / max(1, w.acks[topic].bytes*crossAZFollowers) }
 }

@@ -11,8 +11,8 @@ const (
 	minCores = 4
 	// lowRate and highRate are in bytes per second. At highRate, the cost per request no longer dominates.
 	lowRate, highRate = 10e6, 30e6
-	// warmUpWindow is the duration of one round of a warm-up.
-	warmUpWindow = 14 * time.Second
+	// warmUpDuration is the duration of one round of a warm-up.
+	warmUpDuration = 14 * time.Second
 )
 
 // cpuGroup compares the CPU time of the relay with that of stock Kafka.
@@ -33,7 +33,7 @@ func cpuGroup(t *trial) []Row {
 }
 
 func (c *cluster) warmUp(t *trial, rate float64) {
-	c.machine.warmUp(t, c.brokerPIDs(), 5*time.Minute, func() { c.runLoad(t, rate, warmUpWindow) })
+	c.machine.warmUp(t, c.brokerPIDs(), 5*time.Minute, func() { c.runLoad(t, rate, warmUpDuration) })
 }
 
 // cpuPerGB compares the CPU time per produced GB. The trial fails if the records did not use the store, because inline
@@ -41,8 +41,8 @@ func (c *cluster) warmUp(t *trial, rate float64) {
 func cpuPerGB(t *trial, relay, stock *cluster, rate float64) Row {
 	relay.enableRelay(t)                   // A warm-up may have caused a fallback.
 	relay.runLoad(t, rate, 10*time.Second) // The daemons open their connections and learn the latencies.
-	ours, theirs := interleave(5, relay, stock, func(c *cluster) window { return c.runLoad(t, rate, 6*time.Second) })
+	ours, theirs := interleave(5, relay, stock, func(c *cluster) measurement { return c.runLoad(t, rate, 6*time.Second) })
 	name := fmt.Sprintf("cpu.relay/%.0fMBps", rate/1e6)
 	assertViaStore(t, name, meanOf(ours, viaStore(bulkTopic)))
-	return compareWindows(name, "CPU-s/GB", ours, theirs, func(w window) float64 { return w.cores() / w.rate() * 1e9 })
+	return compareMeasurements(name, "CPU-s/GB", ours, theirs, func(w measurement) float64 { return w.cores() / w.rate() * 1e9 })
 }

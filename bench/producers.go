@@ -14,12 +14,12 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/process"
 )
 
-// steadyWindow is the duration of one measurement of a steady producer.
-const steadyWindow = 4 * time.Second
+// steadyDuration is the duration of one measurement of a steady producer.
+const steadyDuration = 4 * time.Second
 
 // steadyResult is one measurement of a steady producer.
 type steadyResult struct {
-	window
+	measurement
 	// corePercent is the CPU use of the producer's process, without JIT compilation.
 	corePercent float64
 }
@@ -29,13 +29,13 @@ type steadyResult struct {
 func producersGroup(t *trial) (rows []Row) {
 	m := &machine{jvmOptions: []string{clients.OnlyC1}}
 	relay, stock := startWalbridge(t, m, walbridgeOptions{}), startStock(t, m)
-	relay.runLoad(t, neighborRate, warmUpWindow) // Cold brokers would fall back.
+	relay.runLoad(t, neighborRate, warmUpDuration) // Cold brokers would fall back.
 	for _, library := range clients.SteadyLibraries {
 		ours, theirs := interleave(3, relay, stock, func(c *cluster) steadyResult { return c.measureSteady(t, library) })
 		corePercent := func(r steadyResult) float64 { return r.corePercent }
 		row := medianRow("producers.cpu/"+library, "% of a core", valuesOf(ours, corePercent), valuesOf(theirs, corePercent))
 		row.Busy = meanOf(ours, steadyResult.busyShare)
-		share := meanOf(ours, func(r steadyResult) float64 { return viaStore(probeTopic)(r.window) })
+		share := meanOf(ours, func(r steadyResult) float64 { return viaStore(probeTopic)(r.measurement) })
 		assertViaStore(t, row.Name, share)
 		row.Note = fmt.Sprintf("%d records/s on one partition; %.3f via store", clients.SteadyRate, share)
 		rows = append(rows, row)
@@ -71,9 +71,9 @@ func (c *cluster) measureSteady(t *trial, library string) (r steadyResult) {
 		}
 		var records int64
 		var used time.Duration
-		r.window = c.observe(t, []*producer{bulk}, func() {
+		r.measurement = c.observe(t, []*producer{bulk}, func() {
 			recordsBefore, usedBefore := c.probeRecords(t), cpuTime()
-			t.sleep(steadyWindow)
+			t.sleep(steadyDuration)
 			records, used = c.probeRecords(t)-recordsBefore, cpuTime()-usedBefore
 		})
 		require.NoError(t, p.ExitErr())

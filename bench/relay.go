@@ -14,7 +14,7 @@ import (
 const (
 	// probeInterval is no multiple of an upload interval, so that records arrive in every phase.
 	probeInterval = time.Second / 23
-	// minViaStore is the share of a topic's bytes that must use the store for a window to count as relayed.
+	// minViaStore is the share of a topic's bytes that must use the store for a measurement to count as relayed.
 	minViaStore = 0.95
 )
 
@@ -33,37 +33,37 @@ func countedRows(t *trial) []Row {
 	c.runLoad(t, rate/2, 15*time.Second)
 	c.enableRelay(t) // Cold brokers may have fallen back.
 	c.runLoad(t, rate, 10*time.Second)
-	windows := alternate(3, []*cluster{c}, func(c *cluster) window { return c.runLoad(t, rate, 8*time.Second) })[0]
+	measurements := alternate(3, []*cluster{c}, func(c *cluster) measurement { return c.runLoad(t, rate, 8*time.Second) })[0]
 
-	share := compareWindows("relay.via_store", "share", windows, nil, viaStore(bulkTopic))
-	share.Value = meanOf(windows, viaStore(bulkTopic))
-	share.Note = fmt.Sprintf("%.1f MB/s, %.0f PUT/s", meanOf(windows, window.rate)/1e6, meanOf(windows, window.putRate))
+	share := compareMeasurements("relay.via_store", "share", measurements, nil, viaStore(bulkTopic))
+	share.Value = meanOf(measurements, viaStore(bulkTopic))
+	share.Note = fmt.Sprintf("%.1f MB/s, %.0f PUT/s", meanOf(measurements, measurement.rate)/1e6, meanOf(measurements, measurement.putRate))
 	assertViaStore(t, share.Name, share.Value)
-	return append([]Row{share, dollarsPerGB(windows)}, perUploadRows(windows)...)
+	return append([]Row{share, dollarsPerGB(measurements)}, perUploadRows(measurements)...)
 }
 
 // perUploadRows returns the work for one upload and its two reads.
-func perUploadRows(windows []window) []Row {
-	row := func(name, unit, note string, count func(window) float64) Row {
-		r := compareWindows(name, unit, windows, nil, func(w window) float64 { return count(w) / w.usage[cost.Writes] })
+func perUploadRows(measurements []measurement) []Row {
+	row := func(name, unit, note string, count func(measurement) float64) Row {
+		r := compareMeasurements(name, unit, measurements, nil, func(w measurement) float64 { return count(w) / w.usage[cost.Writes] })
 		r.Note = note
 		return r
 	}
 	rows := []Row{
 		row("relay.context_switches_per_upload", "switches", "the daemons and the agents' threads",
-			func(w window) float64 { return w.contextSwitches }),
-		row("relay.allocations_per_upload", "allocations", "the daemons", func(w window) float64 { return w.allocations }),
+			func(w measurement) float64 { return w.contextSwitches }),
+		row("relay.allocations_per_upload", "allocations", "the daemons", func(w measurement) float64 { return w.allocations }),
 	}
 	if os.Geteuid() != 0 {
 		logf("omitting relay.system_calls_per_upload: only root can count a daemon's system calls")
 		return rows
 	}
 	return append(rows, row("relay.system_calls_per_upload", "reads and writes", "the daemons and the agents' threads",
-		func(w window) float64 { return w.systemCalls }))
+		func(w measurement) float64 { return w.systemCalls }))
 }
 
-// runLoad runs bulk traffic and the probe, and measures a window of duration d.
-func (c *cluster) runLoad(t *trial, rate float64, d time.Duration) (w window) {
+// runLoad runs bulk traffic and the probe, and measures for the duration d.
+func (c *cluster) runLoad(t *trial, rate float64, d time.Duration) (w measurement) {
 	t.scope(func(t *trial) {
 		producers := []*producer{c.startBulk(t, rate), c.startProbe(t, probeInterval)}
 		t.sleep(2 * time.Second) // The daemon's moving average of the rate has this time constant.
@@ -76,7 +76,7 @@ func (c *cluster) runLoad(t *trial, rate float64, d time.Duration) (w window) {
 	return w
 }
 
-func (w window) putRate() float64 { return w.usage[cost.Writes] / w.seconds }
+func (w measurement) putRate() float64 { return w.usage[cost.Writes] / w.seconds }
 
 // assertViaStore fails the trial if too small a share of a row's bytes used the store. The cold brokers of a quick run may
 // fall back, and its rows are not stored.
@@ -87,11 +87,11 @@ func assertViaStore(t *trial, name string, share float64) {
 }
 
 // dollarsPerGB prices the counted requests and bytes. The baseline is the price of only the followers' record bytes.
-func dollarsPerGB(ours []window) Row {
+func dollarsPerGB(ours []measurement) Row {
 	const gb = 1 << 30 // As on the price lists.
 	prices := cost.Storage{Class: cost.Zonal}.AssumedPrices()
-	dollars := func(w window) float64 { return prices.Dollars(w.usage) / (w.rate() * w.seconds) * gb }
-	row := compareWindows("relay.dollars_per_gb", "$/GB", ours, nil, dollars)
+	dollars := func(w measurement) float64 { return prices.Dollars(w.usage) / (w.rate() * w.seconds) * gb }
+	row := compareMeasurements("relay.dollars_per_gb", "$/GB", ours, nil, dollars)
 	row.Value = meanOf(ours, dollars)
 	row.Baseline = prices.Dollars(cost.Usage{cost.CrossZone: crossAZFollowers * gb})
 	return row

@@ -24,9 +24,9 @@ const (
 	// Broker 1 leads all partitions. Three fifths of the topics have a follower on broker 2, which is also the controller.
 	idlePartitionsPerTopic = 8
 	idleTopicPattern       = "idle-.*"
-	// idleWindow is a multiple of the periods of the agent and the daemon, except those of a minute.
-	idleWindow  = 20 * time.Second
-	idleTimeout = 5 * time.Minute
+	// idleDuration is a multiple of the periods of the agent and the daemon, except those of a minute.
+	idleDuration = 20 * time.Second
+	idleTimeout  = 5 * time.Minute
 
 	relayKey, relayTopicsKey       = "remote.log.wal.storage.system.enable", "walbridge.relay.topics"
 	selectorKey, selectorTopicsKey = "walbridge.selector.enable", "walbridge.selector.topics"
@@ -54,7 +54,7 @@ func scaleIdlePart(t *trial) (rows []Row) {
 	measure := func(name string, settings map[string]string) Row {
 		ours.configure(t, settings)
 		busy, stockUse, ourUse := new(machine).measureBusy(t), stock.measureUse(t), ours.measureUse(t)
-		t.sleep(idleWindow)
+		t.sleep(idleDuration)
 		theirs, used := stockUse(), ourUse()
 		row := Row{
 			Name: name, Unit: "times stock", Value: used.broker / theirs.broker, Baseline: 1, Busy: busy(),

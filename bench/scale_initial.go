@@ -76,11 +76,11 @@ type sharing struct {
 }
 
 func observeSharing(t *trial, bed *testbed.Testbed, p *producer) (s sharing) {
-	const window = 12 * time.Second
+	const duration = 12 * time.Second
 	t.sleep(2 * time.Second)
 	p.take()
 	busy, before, start := new(machine).measureBusy(t), awaitUploadedBytes(t, bed, 0), time.Now()
-	for time.Since(start) < window {
+	for time.Since(start) < duration {
 		t.sleep(500 * time.Millisecond)
 		status, err := bed.Zones[0].Status(t.ctx)
 		require.NoError(t, err)

@@ -21,7 +21,7 @@ const (
 	wideTopic, widePartitions = "wide", 200
 	// selectorInterval gives 30 records per second.
 	selectorInterval = time.Second / 30
-	selectorWindow   = 4 * time.Second
+	selectorDuration = 4 * time.Second
 )
 
 // selectorLatency measures how much later a consumer on a follower receives each record than one on the leader.
@@ -31,11 +31,11 @@ func (c *cluster) selectorLatency(t *trial) (row Row) {
 		onFollower := c.startZonedConsumer(t, c.Zones[1], probeTopic)
 		c.startProbe(t, selectorInterval)
 		c.setSelector(t, true, onFollower)
-		t.sleep(selectorWindow)
+		t.sleep(selectorDuration)
 
 		onLeader.take()
 		onFollower.take()
-		w := c.observe(t, nil, func() { t.sleep(2 * selectorWindow) })
+		w := c.observe(t, nil, func() { t.sleep(2 * selectorDuration) })
 		early, late := onLeader.take(), onFollower.take()
 		var added []float64
 		for record, receivedAt := range late {
@@ -62,16 +62,16 @@ func (c *cluster) selectorCPU(t *trial) Row {
 		require.NoError(t, err)
 		return used - compilerTime(t, leader)
 	}
-	measure := func(isEnabled bool) (w window) {
+	measure := func(isEnabled bool) (w measurement) {
 		c.setSelector(t, isEnabled, consumers...)
 		before := leaderCPU()
-		w = c.observe(t, nil, func() { t.sleep(selectorWindow) })
+		w = c.observe(t, nil, func() { t.sleep(selectorDuration) })
 		w.brokerCPU = leaderCPU() - before
 		return w
 	}
 	interleave(1, true, false, measure) // It warms up both paths.
 	enabled, disabled := interleave(3, true, false, measure)
-	row := compareWindows("clients.selector_cpu", "cores", enabled, disabled, func(w window) float64 { return w.brokerCPU.Seconds() / w.seconds })
+	row := compareMeasurements("clients.selector_cpu", "cores", enabled, disabled, func(w measurement) float64 { return w.brokerCPU.Seconds() / w.seconds })
 	row.Note = "the leader, with 200 partitions and 30 records/s"
 	return row
 }

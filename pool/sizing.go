@@ -9,11 +9,11 @@ const (
 	// safetyFactor is the margin of the target depth for slow loads and for bursts of Gets.
 	safetyFactor = 2
 
-	// minDemandWindow keeps a single Get from looking like thousands per second if a load takes microseconds.
-	minDemandWindow = 10 * time.Millisecond
-	// peakDemandWindow is the time constant with which the peak rate of Gets decays. It keeps the queue ready for a
+	// minTimeConstant keeps a single Get from looking like thousands per second if a load takes microseconds.
+	minTimeConstant = 10 * time.Millisecond
+	// peakTimeConstant is the time constant with which the peak rate of Gets decays. It keeps the queue ready for a
 	// repeated burst. The extra depth is cheap, because an unused item is replaced only once per MaxItemAge.
-	peakDemandWindow = 20 * time.Second
+	peakTimeConstant = 20 * time.Second
 	// minDemand is the rate, in Gets per second, below which the queue counts as idle. An exponential decay never
 	// reaches zero, so one old Get would otherwise keep an extra item in the queue forever.
 	minDemand = 0.01
@@ -58,23 +58,23 @@ type demand struct {
 	lastGet time.Time
 	// recent is an exponentially weighted rate in Gets per second, as of lastGet.
 	recent float64
-	// window is the time constant of recent.
-	window time.Duration
+	// timeConstant is the time constant of recent.
+	timeConstant time.Duration
 	// peak is the highest value of recent, after its own decay, as of lastGet.
 	peak float64
 }
 
 // addGet counts a Get. It measures the rate over the duration of a load, because the ready items must last that long.
 func (d *demand) addGet(now time.Time, loadTime time.Duration) {
-	window := max(loadTime, minDemandWindow)
-	recent := d.decay(d.recent, d.window, now) + 1/window.Seconds()
-	peak := max(recent, d.decay(d.peak, peakDemandWindow, now))
-	*d = demand{lastGet: now, recent: recent, window: window, peak: peak}
+	timeConstant := max(loadTime, minTimeConstant)
+	recent := d.decay(d.recent, d.timeConstant, now) + 1/timeConstant.Seconds()
+	peak := max(recent, d.decay(d.peak, peakTimeConstant, now))
+	*d = demand{lastGet: now, recent: recent, timeConstant: timeConstant, peak: peak}
 }
 
 // rate returns the Gets per second for which the queue should be ready.
 func (d *demand) rate(now time.Time) float64 {
-	peak := d.decay(d.peak, peakDemandWindow, now)
+	peak := d.decay(d.peak, peakTimeConstant, now)
 	if peak < minDemand {
 		return 0
 	}

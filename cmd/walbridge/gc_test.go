@@ -26,9 +26,9 @@ func TestGC(t *testing.T) {
 	var totals backupgc.Totals
 	require.NoError(t, lines.Decode(&totals), stdout)
 	require.Equal(t, backupgc.Totals{Windows: 1}, totals)
-	var m backupgc.Window
+	var m backupgc.Decision
 	require.NoError(t, lines.Decode(&m), stdout)
-	require.Equal(t, backupgc.Window{Start: m.Start, Period: "1m", Broker: 1, Incarnation: 1, Kind: "backup", Reason: m.Reason}, m)
+	require.Equal(t, backupgc.Decision{Start: m.Start, Period: "1m", Broker: 1, Incarnation: 1, Kind: "backup", Reason: m.Reason}, m)
 	require.Contains(t, m.Reason, "within retention")
 	expect(t, exitOK, "The backup has 1 window.", "backup", "gc", "--dry-run", "--target", c.Listen)
 	expect(t, exitUsage, "run walbridge backup erase", "backup", "gc", "--target", c.Listen)

@@ -34,8 +34,8 @@ type Totals struct {
 	BytesToRewrite     uint64 `json:"bytes_to_rewrite"`
 }
 
-// Window is each further line of the JSON output.
-type Window struct {
+// Decision is each further line of the JSON output.
+type Decision struct {
 	Start time.Time `json:"window"`
 	// Period is "1m", or for a merged window "1h" or "1d".
 	Period string `json:"period"`
@@ -92,7 +92,7 @@ func (g GC) printTotals(t *walbridgev1.ErasureTotals, w io.Writer) error {
 
 // addWindow prints a window as JSON, or adds it to the table.
 func (g GC) addWindow(r *walbridgev1.RunGCResponse, table *console.Table, w io.Writer) error {
-	window := Window{
+	decision := Decision{
 		Start:       r.GetWindow().AsTime(),
 		Period:      r.GetPeriod(),
 		Broker:      r.GetBrokerId(),
@@ -101,8 +101,8 @@ func (g GC) addWindow(r *walbridgev1.RunGCResponse, table *console.Table, w io.W
 		Reason:      r.GetReason(),
 	}
 	if g.JSON {
-		return console.PrintJSON(w, window)
+		return console.PrintJSON(w, decision)
 	}
-	table.Add(window.Start.Format(windowLayout), window.Period, window.Kind, window.Broker, window.Incarnation, window.Reason)
+	table.Add(decision.Start.Format(windowLayout), decision.Period, decision.Kind, decision.Broker, decision.Incarnation, decision.Reason)
 	return nil
 }

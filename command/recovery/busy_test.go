@@ -237,7 +237,7 @@ func (b *busyBucket) List(ctx context.Context, dir string) iter.Seq2[backends.Ob
 			objects = b.backup.window().list(dir)
 			const openMinutes = 2
 			if b.backup.isArchived || minute < b.backup.minutes-openMinutes {
-				name := (&catalog.Window{Dir: dir, Objects: objects}).SummaryName()
+				name := (&catalog.WindowListing{Dir: dir, Objects: objects}).SummaryName()
 				objects = append(objects, backends.Object{Name: name, Size: b.backup.window().summaryBytes})
 			}
 		}

@@ -137,7 +137,7 @@ func (m *busyMinute) archive(t *testing.T) {
 	require.NoError(t, err)
 
 	for _, w := range []*busyWindow{m.zonal, m.archived} {
-		summary, err := (&catalog.Window{Dir: dir, Objects: w.list(dir)}).Summarize(t.Context(), readerOf(t, m.bucketOf(w)))
+		summary, err := (&catalog.WindowListing{Dir: dir, Objects: w.list(dir)}).Summarize(t.Context(), readerOf(t, m.bucketOf(w)))
 		require.NoError(t, err)
 		require.True(t, summary.IsExact)
 		w.groups, w.summaryBytes = summary.Groups, int64(len(summary.Marshal()))

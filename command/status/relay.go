@@ -184,11 +184,11 @@ func (v *statusView) addSavings(h *walbridgev1.RelayHealth, s *walbridgev1.Relay
 		if wholeCluster {
 			scope = "in the cluster"
 		}
-		window := "at the rate of the last minute"
+		basis := "at the rate of the last minute"
 		if isWithin(h.SecondsSinceChange, savingsSettlingTime) {
-			window += ", which the latest change still affects"
+			basis += ", which the latest change still affects"
 		}
-		v.add("net savings", "%s per month %s, %s", human.Dollars(h.GetDollarsPerHour()*cost.Month.Hours()), scope, window)
+		v.add("net savings", "%s per month %s, %s", human.Dollars(h.GetDollarsPerHour()*cost.Month.Hours()), scope, basis)
 	}
 	if len(s.GetAssumedPrices()) > 0 {
 		v.add("prices", "assumed to be those of AWS us-east-1; to use your region's, set relay.prices to a file with %s",

@@ -9,16 +9,16 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// routeNotice is the message about a route to the buckets that costs money, or may do so.
-type routeNotice struct {
+// bucketRouteNotice is the message about a route to the buckets that costs money, or may do so.
+type bucketRouteNotice struct {
 	label, text, remedy string
 }
 
 // addBucketRoutes adds a notice for each route to the buckets that is not known to be free. Brokers with the same notice
 // share its lines.
 func (v *statusView) addBucketRoutes(h *walbridgev1.RelayHealth, wholeCluster bool) {
-	var notices []routeNotice
-	brokers := map[routeNotice][]int32{}
+	var notices []bucketRouteNotice
+	brokers := map[bucketRouteNotice][]int32{}
 	for _, broker := range slices.Sorted(maps.Keys(h.GetBucketRoutes())) {
 		route := h.GetBucketRoutes()[broker]
 		notice, hasNotice := describeBucketRoute(route)
@@ -44,8 +44,8 @@ func (v *statusView) addBucketRoutes(h *walbridgev1.RelayHealth, wholeCluster bo
 }
 
 // describeBucketRoute returns the notice for a route, and reports whether the route needs a notice.
-func describeBucketRoute(route *walbridgev1.BucketRoute) (routeNotice, bool) {
-	notice := routeNotice{label: "WARNING", remedy: route.GetRemedy()}
+func describeBucketRoute(route *walbridgev1.BucketRoute) (bucketRouteNotice, bool) {
+	notice := bucketRouteNotice{label: "WARNING", remedy: route.GetRemedy()}
 	switch route.GetState() {
 	case walbridgev1.BucketRouteState_BUCKET_ROUTE_STATE_CHECKING:
 		notice.label = "route"
@@ -58,7 +58,7 @@ func describeBucketRoute(route *walbridgev1.BucketRoute) (routeNotice, bool) {
 	case walbridgev1.BucketRouteState_BUCKET_ROUTE_STATE_NAT_ALLOWED:
 		notice.text = "relay.allow_nat_route is true, and the savings omit the gateway's charge: " + route.GetDetail()
 	default:
-		return routeNotice{}, false
+		return bucketRouteNotice{}, false
 	}
 	return notice, true
 }

@@ -27,8 +27,8 @@ const (
 	objectLifetime = 30 * time.Second
 	// expiryInterval is the time between two deletions of expired objects during the load.
 	expiryInterval = 10 * time.Second
-	// lateWriteWindow is how long a store is assumed to execute a write after the client has abandoned it.
-	lateWriteWindow = 10 * time.Second
+	// lateWriteTime is how long a store is assumed to execute a write after the client has abandoned it.
+	lateWriteTime = 10 * time.Second
 	// slowWrite is the duration from which even a successful write may include an attempt that the backend abandoned
 	// and repeated. The relay gives its first attempt slightly more time than this.
 	slowWrite = 250 * time.Millisecond
@@ -128,7 +128,7 @@ func (v *inventory) observeWrite(elapsed time.Duration, err error) {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.settledAt = time.Now().Add(lateWriteWindow)
+	v.settledAt = time.Now().Add(lateWriteTime)
 }
 
 // isRejection reports whether err is a response with which the store has refused a write.
@@ -167,7 +167,7 @@ func (v *inventory) expiredNames() []string {
 }
 
 // deleteAll deletes all objects after the writers have stopped. If a write may still take effect, it deletes the
-// objects at once, in case the process is killed next, and again after lateWriteWindow.
+// objects at once, in case the process is killed next, and again after lateWriteTime.
 func (v *inventory) deleteAll(ctx context.Context, client backends.Bucket) error {
 	v.mu.Lock()
 	settledAt := v.settledAt
@@ -194,16 +194,16 @@ func (v *inventory) sweep(ctx context.Context, client backends.Bucket) (int, err
 	names := slices.Sorted(maps.Keys(v.closedAt))
 	v.mu.Unlock()
 
-	// Each batch gets its own timeout, so that any number of objects can be deleted.
-	const batchSize = 1000
+	// Each request gets its own timeout, so that any number of objects can be deleted.
+	const namesPerRequest = 1000
 	count := 0
-	for batch := range slices.Chunk(names, batchSize) {
+	for chunk := range slices.Chunk(names, namesPerRequest) {
 		deleteCtx, cancel := context.WithTimeout(ctx, requestTimeout)
-		deleted, err := client.Delete(deleteCtx, batch)
+		deleted, err := client.Delete(deleteCtx, chunk)
 		cancel()
 		v.remove(deleted)
 		count += len(deleted)
-		if err == nil && len(deleted) < len(batch) {
+		if err == nil && len(deleted) < len(chunk) {
 			err = errors.New("the store did not confirm the deletion")
 		}
 		if err != nil {

@@ -13,11 +13,10 @@ import (
 	"github.com/walbridge/walbridge/server/backup/compact"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/format/recordbatch"
+	"github.com/walbridge/walbridge/server/write/deleter"
 )
 
 const (
-	// deleteBatchSize is the limit of S3's DeleteObjects.
-	deleteBatchSize = 1000
 	// writeTimeout bounds the deletes and the summary that follow a copy, and the writes of the markers.
 	writeTimeout = 5 * time.Minute
 	// cleanupTimeout bounds the deletion of a failed copy, which also follows an interruption.
@@ -88,7 +87,7 @@ type section struct {
 }
 
 // search reads the index of every frame in a window. It trusts no summary, and no listed size.
-func (e *Eraser) search(ctx context.Context, w *catalog.Window) (found findings, _ error) {
+func (e *Eraser) search(ctx context.Context, w *catalog.WindowListing) (found findings, _ error) {
 	// ends has the position after each object's last whole frame.
 	ends := map[string]int64{}
 	// undecided has the sections that begin with a deleted offset, and that the index alone does not show to have a batch to erase.
@@ -143,7 +142,7 @@ func (e *Eraser) mustEraseFirstBatch(ctx context.Context, s section) (bool, erro
 }
 
 // hasIncompleteFrame reports whether any bucket has a byte after the given end of an object.
-func (e *Eraser) hasIncompleteFrame(ctx context.Context, w *catalog.Window, ends map[string]int64) (bool, error) {
+func (e *Eraser) hasIncompleteFrame(ctx context.Context, w *catalog.WindowListing, ends map[string]int64) (bool, error) {
 	for _, o := range w.Objects {
 		if ends[o.Name] < o.Size {
 			return true, nil
@@ -160,7 +159,7 @@ func (e *Eraser) hasIncompleteFrame(ctx context.Context, w *catalog.Window, ends
 }
 
 // rewrite replaces a window's objects with a verified copy of their other records. The search has found the given number of sections.
-func (e *Eraser) rewrite(ctx context.Context, w *catalog.Window, sections int64) error {
+func (e *Eraser) rewrite(ctx context.Context, w *catalog.WindowListing, sections int64) error {
 	created, err := e.copyOthers(ctx, w, sections)
 	if err != nil {
 		cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
@@ -189,7 +188,7 @@ func (e *Eraser) rewrite(ctx context.Context, w *catalog.Window, sections int64)
 }
 
 // copyOthers copies the records that stay. It returns the names of the new objects, also after an error.
-func (e *Eraser) copyOthers(ctx context.Context, w *catalog.Window, sections int64) (created []string, _ error) {
+func (e *Eraser) copyOthers(ctx context.Context, w *catalog.WindowListing, sections int64) (created []string, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, compact.Timeout)
 	defer cancel()
 	// If an object now reads as shorter than it was, only GC's summary shows that the copy would lack records.
@@ -203,9 +202,9 @@ func (e *Eraser) copyOthers(ctx context.Context, w *catalog.Window, sections int
 
 func deleteFromAll(ctx context.Context, zones []backends.Zone, names []string) error {
 	for _, z := range zones {
-		for batch := range slices.Chunk(names, deleteBatchSize) {
+		for request := range slices.Chunk(names, deleter.MaxNames) {
 			err := retry(ctx, func() error {
-				_, err := z.Bucket.Delete(ctx, batch)
+				_, err := z.Bucket.Delete(ctx, request)
 				return err
 			})
 			if err != nil {

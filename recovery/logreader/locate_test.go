@@ -25,7 +25,7 @@ func deleteObjects(t *testing.T, f *catalogtest.Fixture, names ...string) {
 	}
 }
 
-func listFirstWindow(t *testing.T, store catalog.Store) *catalog.Window {
+func listFirstWindow(t *testing.T, store catalog.Store) *catalog.WindowListing {
 	w, err := catalog.ListWindow(t.Context(), store, firstWindow)
 	require.NoError(t, err)
 	return w

@@ -173,7 +173,7 @@ func TestLingerCoversTheAck(t *testing.T) {
 }
 
 // librdkafka has one batch in flight for each partition, but five requests for each broker.
-func TestLibrdkafkaWindows(t *testing.T) {
+func TestLibrdkafkaInFlightLimits(t *testing.T) {
 	const name = "librdkafka 2.16.0"
 	require.Contains(t, producerCase{library: name, partitionRate: 12e6}.steps(), "at least 2 instances")
 	require.NotContains(t, producerCase{library: name, partitionRate: 4e6, partitions: 10, hasOneLeader: true}.steps(), "instances")

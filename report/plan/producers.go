@@ -13,10 +13,10 @@ import (
 //
 // Its formulas follow from Little's law: the amount in flight equals the rate times the latency. The relay raises the latency,
 // so a producer must keep more bytes in flight to sustain the same rate. But a producer can have only a few batches of each
-// partition in flight, and only a few requests to each broker. These numbers are its window.
+// partition in flight, and only a few requests to each broker. These numbers are its in-flight limit.
 //
-// A broker cannot see the window. An application or its framework can lower it, whatever the library. So the advice assumes a
-// window of one, and the remedy is usually a larger batch size. If that is not enough, a step demands a larger window.
+// A broker cannot see the limit. An application or its framework can lower it, whatever the library. So the advice assumes a
+// limit of one, and the remedy is usually a larger batch size. If that is not enough, a step demands a higher limit.
 
 const (
 	// latencyHeadroom is the multiple of the predicted latency at which a producer must still sustain its rate.
@@ -30,7 +30,7 @@ const (
 	// rejects a batch as too large, the Java client splits it into batches of batch.size. A batch.size above
 	// max.message.bytes therefore makes the client retry forever.
 	maxBatchSize = 512 << 10
-	// maxRequestBytes is the Java client's default max.request.size. A window of such requests, filled to minFill, also fits
+	// maxRequestBytes is the Java client's default max.request.size. That many requests of this size, filled to minFill, also fit
 	// into the bytes that the agent pipelines for one connection.
 	maxRequestBytes = 1 << 20
 	// defaultBufferMemory is the Java client's default buffer.memory, in bytes.
@@ -67,7 +67,7 @@ func (s *state) tuneProducers(action *Action, producers clientSet, addedLatency 
 	}
 	action.addCaveat("The producers' steps allow for twice the relay's predicted latency. They assume one instance per client id, " +
 		"and one request in flight unless they demand more. Keep any size or linger that is already larger.")
-	// All topics of a producer count, because their batches share its settings, its connections and its window.
+	// All topics of a producer count, because their batches share its settings, its connections and its in-flight limit.
 	flowsByClient := map[ledger.Client][]flow{}
 	for _, f := range s.flows {
 		if f.isListedProducer() && producers[f.Client] {
@@ -157,24 +157,24 @@ func (s *state) newProducerLoad(client ledger.Client, flows []flow, latencySecon
 	return load
 }
 
-// window is how many batches of one partition, and how many requests to one broker, a producer has in flight.
-type window struct{ batches, requests int }
+// inFlightLimit is how many batches of one partition, and how many requests to one broker, a producer has in flight.
+type inFlightLimit struct{ batches, requests int }
 
-var oneRequest = window{batches: 1, requests: 1}
+var oneRequest = inFlightLimit{batches: 1, requests: 1}
 
-// neededWindow returns oneRequest if that sustains the rate, and otherwise the largest window of the producer's library.
-func (p producerLoad) neededWindow() window {
+// neededInFlightLimit returns oneRequest if that sustains the rate, and otherwise the highest limit of the producer's library.
+func (p producerLoad) neededInFlightLimit() inFlightLimit {
 	if p.overload(oneRequest) <= 1 {
 		return oneRequest
 	}
 	traits := p.client.Library.Traits()
-	return window{batches: traits.MaxBatchesInFlight, requests: max(traits.MaxBatchesInFlight, traits.MaxRequestsInFlight)}
+	return inFlightLimit{batches: traits.MaxBatchesInFlight, requests: max(traits.MaxBatchesInFlight, traits.MaxRequestsInFlight)}
 }
 
-// overload returns the producer's rate, divided by the rate that a window of the largest batches and requests sustains.
-func (p producerLoad) overload(w window) float64 {
+// overload returns the producer's rate, divided by the rate that an in-flight limit sustains with the largest batches and requests.
+func (p producerLoad) overload(limit inFlightLimit) float64 {
 	largestBatch := max(p.batchSizeLimit, float64(p.client.Library.Traits().DefaultBatchBytes))
-	return max(p.neededSize(p.partitionRate, w.batches)/largestBatch, p.neededSize(p.brokerRate, w.requests)/maxRequestBytes)
+	return max(p.neededSize(p.partitionRate, limit.batches)/largestBatch, p.neededSize(p.brokerRate, limit.requests)/maxRequestBytes)
 }
 
 // neededSize returns the size of the batches or requests that sustain a rate, in bytes. It solves
@@ -200,7 +200,7 @@ func (p producerLoad) lingerMS() int {
 
 // batchSize returns the batch size to recommend, in bytes. It is a power of two, unless the limit applies.
 func (p producerLoad) batchSize() int {
-	needed := max(p.neededSize(p.partitionRate, p.neededWindow().batches), minBatchSize)
+	needed := max(p.neededSize(p.partitionRate, p.neededInFlightLimit().batches), minBatchSize)
 	powerOfTwo := math.Exp2(math.Ceil(math.Log2(needed)))
 	return int(min(powerOfTwo, p.batchSizeLimit))
 }
@@ -226,7 +226,7 @@ func (p producerLoad) addSteps(action *Action) {
 		action.addCaveat("A producer's settings work only if it sends asynchronously. A thread that waits for each record can count on "+
 			"only one request every %.0f ms, and some producers now send more.", intervalMS)
 	}
-	needed := p.neededWindow()
+	needed := p.neededInFlightLimit()
 	if needed != oneRequest && traits.MaxInFlight == nil {
 		p.demand(action, fmt.Sprintf("keep %d requests in flight to each broker", needed.requests))
 	}
@@ -258,7 +258,7 @@ func (p producerLoad) settingsStep() Step {
 		settings = append(settings, fmt.Sprint("buffer.memory=", 2*openBatchBytes))
 	}
 	settings = slices.Concat(settings, traits.RelayTuning.Settings)
-	if p.neededWindow() != oneRequest {
+	if p.neededInFlightLimit() != oneRequest {
 		settings = slices.Concat(settings, traits.MaxInFlight)
 	}
 	if p.lingerMS() > p.earlierLingerMS {

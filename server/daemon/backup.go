@@ -58,7 +58,7 @@ func (d *instance) startBackup(ctx context.Context) error {
 	d.backup.start(expirer.Run)
 	d.backup.start(auditor.Run)
 
-	d.service.Open(rpc.Store{
+	d.service.Open(rpc.Backup{
 		Incarnation: claimed,
 		Copier:      w,
 		PoolStatus:  func() *walbridgev1.PoolStatus { return d.poolStatus(w) },

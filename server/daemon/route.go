@@ -35,12 +35,12 @@ const (
 	routeNATAllowed = walbridgev1.BucketRouteState_BUCKET_ROUTE_STATE_NAT_ALLOWED
 )
 
-// routeMonitor checks the network path from this host to the zones' buckets, at startup and then periodically. Its result
+// bucketRouteMonitor checks the network path from this host to the zones' buckets, at startup and then periodically. Its result
 // suspends the relay behind a NAT gateway, and appears in the status, the log and a metric.
 //
 // The backup continues on any route, because acks may wait for it. An unknown route does not suspend the relay, because most
 // EKS pods cannot read their route, and would never relay.
-type routeMonitor struct {
+type bucketRouteMonitor struct {
 	checks    []backends.RouteCheck
 	allowsNAT bool
 	// fixedInterval, if not zero, replaces the default intervals.
@@ -54,8 +54,8 @@ type routeMonitor struct {
 	summary atomic.Pointer[walbridgev1.BucketRoute]
 }
 
-func newRouteMonitor(opts Options) *routeMonitor {
-	m := &routeMonitor{
+func newBucketRouteMonitor(opts Options) *bucketRouteMonitor {
+	m := &bucketRouteMonitor{
 		checks:        opts.RouteChecks,
 		allowsNAT:     opts.Config.Relay.AllowNATRoute,
 		fixedInterval: opts.RouteCheckInterval,
@@ -75,10 +75,10 @@ func newRouteMonitor(opts Options) *routeMonitor {
 }
 
 // current returns the latest summary, or nil if no route is checked. It is safe for concurrent use.
-func (m *routeMonitor) current() *walbridgev1.BucketRoute { return m.summary.Load() }
+func (m *bucketRouteMonitor) current() *walbridgev1.BucketRoute { return m.summary.Load() }
 
 // run repeats the checks until ctx is done.
-func (m *routeMonitor) run(ctx context.Context) {
+func (m *bucketRouteMonitor) run(ctx context.Context) {
 	if len(m.checks) == 0 {
 		return
 	}
@@ -94,7 +94,7 @@ func (m *routeMonitor) run(ctx context.Context) {
 	}
 }
 
-func (m *routeMonitor) interval() time.Duration {
+func (m *bucketRouteMonitor) interval() time.Duration {
 	switch {
 	case m.fixedInterval > 0:
 		return m.fixedInterval
@@ -106,7 +106,7 @@ func (m *routeMonitor) interval() time.Duration {
 }
 
 // checkAll runs the checks in parallel, and updates m.routes.
-func (m *routeMonitor) checkAll(ctx context.Context) {
+func (m *bucketRouteMonitor) checkAll(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, routeCheckTimeout)
 	defer cancel()
 	var checks sync.WaitGroup
@@ -151,7 +151,7 @@ func summarizeRoutes(routes []backends.Route, allowsNAT bool) *walbridgev1.Bucke
 }
 
 // publish replaces the summary, which may be nil. It logs and exports a change of the state.
-func (m *routeMonitor) publish(summary *walbridgev1.BucketRoute) {
+func (m *bucketRouteMonitor) publish(summary *walbridgev1.BucketRoute) {
 	previous := m.summary.Swap(summary)
 	if summary.GetState() == previous.GetState() {
 		return
@@ -178,7 +178,7 @@ func (m *routeMonitor) publish(summary *walbridgev1.BucketRoute) {
 }
 
 // setGauge sets the series of the current state to 1, and those of the other states to 0.
-func (m *routeMonitor) setGauge(current walbridgev1.BucketRouteState) {
+func (m *bucketRouteMonitor) setGauge(current walbridgev1.BucketRouteState) {
 	for _, state := range []walbridgev1.BucketRouteState{routeChecking, routeFree, routeUnverified, routeNAT, routeNATAllowed} {
 		value := 0.0
 		if state == current {

@@ -139,9 +139,9 @@ func (f *flow) directCause(served *walbridgev1.ServedTopic, table *topicTable) h
 	case !reported.isWhollyRelayed():
 		return health.Cause{Reason: health.Policy}
 	}
-	// The topic should be relayed. The follower gets one window of samples to switch routes, and is at fault afterwards.
+	// The topic should be relayed. The follower gets health.MaxSamples samples to switch routes, and is at fault afterwards.
 	f.isSwitching = true
-	if f.switchingSamples >= health.Window {
+	if f.switchingSamples >= health.MaxSamples {
 		return health.Cause{Reason: health.Slow, Detail: "partitions of relayed topics are still fetched directly"}
 	}
 	return health.Cause{Reason: health.CatchUp}
@@ -160,7 +160,7 @@ func (f *flow) isBlockedFor(name string, reported topic) bool {
 // endSample completes the current sample, and starts the next.
 func (f *flow) endSample() {
 	kept := f.samples
-	if len(kept) >= health.Window {
+	if len(kept) >= health.MaxSamples {
 		kept = kept[1:]
 	}
 	// Build a new slice, because assessments read the old slice without the lock.

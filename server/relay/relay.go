@@ -63,7 +63,7 @@ type Relay struct {
 	// memory is the budget that writes and reads share.
 	memory *buffer.Budget
 	// store is nil unless RunStore is writing.
-	store   atomic.Pointer[batchstore.Store]
+	store   atomic.Pointer[batchstore.Writer]
 	reader  *reader
 	topics  topicTracker
 	traffic traffic
@@ -140,7 +140,7 @@ func (r *Relay) RunStore(ctx context.Context) error {
 }
 
 // Write stores the sections of one upload. It returns a pointer for each section, or else the reason for sending the
-// sections inline. See [batchstore.Store.Write].
+// sections inline. See [batchstore.Writer.Write].
 func (r *Relay) Write(sections []batchstore.Section) ([]pointer.Pointer, health.Reason) {
 	suspension := r.suspension()
 	if suspension.Reason != "" {

@@ -15,7 +15,7 @@ import (
 const (
 	// savingsStep is the interval between two samples of the usage.
 	savingsStep = 10 * time.Second
-	// savingsSteps is the number of samples that are kept. They form a sliding window of one minute.
+	// savingsSteps is the number of samples that are kept. They cover the last minute.
 	savingsSteps = 6
 )
 
@@ -50,7 +50,7 @@ func (s *savings) perHour(prices cost.Prices, now usageSample) float64 {
 	return savedDollars / elapsed.Hours()
 }
 
-// record adds a sample, and drops the sample that leaves the window.
+// record adds a sample, and drops the oldest beyond savingsSteps.
 func (s *savings) record(now usageSample) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -47,8 +47,8 @@ func TestFollowerThatNeverSwitchesRoutesIsAFault(t *testing.T) {
 	f := &flow{}
 	table := &topicTable{topics: map[topicID]topic{{}: {TopicTraffic: &walbridgev1.TopicTraffic{Relayed: true}}}}
 	all := traffic{flows: map[int32]*flow{2: f}}
-	for second := range 2 * health.Window {
-		require.Equal(t, second >= health.Window, f.directCause(&walbridgev1.ServedTopic{}, table).Reason.IsFault(), second)
+	for second := range 2 * health.MaxSamples {
+		require.Equal(t, second >= health.MaxSamples, f.directCause(&walbridgev1.ServedTopic{}, table).Reason.IsFault(), second)
 		all.endSample()
 	}
 	all.endSample()

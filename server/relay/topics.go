@@ -16,8 +16,8 @@ import (
 const (
 	// reportTTL is how long a traffic report applies. An agent sends none while its relay is disabled.
 	reportTTL = 3 * time.Second
-	// rateWindow is the time constant of the moving average of produce rates.
-	rateWindow = 2 * time.Second
+	// rateTimeConstant is the time constant of the moving average of produce rates.
+	rateTimeConstant = 2 * time.Second
 	// maxStatusRoutes bounds the size of the status response.
 	maxStatusRoutes = 1000
 )
@@ -111,7 +111,7 @@ func (t *topicTracker) status(now time.Time) []*walbridgev1.TopicRoute {
 // add returns the topic after another report, which covers the given interval.
 func (t topic) add(traffic *walbridgev1.TopicTraffic, interval time.Duration) topic {
 	// An exponential moving average forgets this fraction of its value during the interval.
-	weight := 1 - math.Exp(-interval.Seconds()/rateWindow.Seconds())
+	weight := 1 - math.Exp(-interval.Seconds()/rateTimeConstant.Seconds())
 	average := func(previous float64, count uint64) float64 {
 		rate := float64(count) / interval.Seconds()
 		return previous + weight*(rate-previous)

@@ -36,14 +36,14 @@ func TestUsageIsNetOfPointersAndReads(t *testing.T) {
 }
 
 // An old failure must leave the verdict, and a long-running daemon must not accumulate samples.
-func TestFlowKeepsOneWindowOfSamples(t *testing.T) {
+func TestFlowKeepsOnlyTheLatestSamples(t *testing.T) {
 	f := &flow{bytes: counters{}}
-	for i := range uint64(2 * health.Window) {
+	for i := range uint64(2 * health.MaxSamples) {
 		f.addStored(i)
 		f.endSample()
 	}
-	require.Len(t, f.samples, health.Window)
-	require.EqualValues(t, health.Window, f.samples[0].Relayed)
+	require.Len(t, f.samples, health.MaxSamples)
+	require.EqualValues(t, health.MaxSamples, f.samples[0].Relayed)
 }
 
 // The agent abandons a read after 300 ms without a heartbeat, so the first read after an idle period must start them at once.

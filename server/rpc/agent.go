@@ -65,9 +65,9 @@ func (s *Service) report(r *walbridgev1.ReportAgentRequest) *walbridgev1.ReportA
 	}
 	acceptsChangedPins := s.agent.record(r, isPartial)
 	response := &walbridgev1.ReportAgentResponse{ForkedFrom: forkedFrom, AcceptsChangedPins: acceptsChangedPins, AcceptsCopies: true}
-	if store := s.store.Load(); store != nil {
-		response.Reupload = store.Auditor.Request()
-		response.PinnedCopies = store.GC.Copies().Pinned
+	if backup := s.backup.Load(); backup != nil {
+		response.Reupload = backup.Auditor.Request()
+		response.PinnedCopies = backup.GC.Copies().Pinned
 	}
 	return response
 }

@@ -21,15 +21,15 @@ func (s *Service) RunGC(r *walbridgev1.RunGCRequest, stream gcStream) error {
 	if !r.GetDryRun() {
 		return toStatus(fmt.Errorf("%w: RunGC requires dry_run; to erase records, run walbridge backup erase", errInvalid))
 	}
-	store := s.store.Load()
-	if store == nil {
+	backup := s.backup.Load()
+	if backup == nil {
 		return toStatus(errNotReady)
 	}
-	return toStatus(sendDryRun(store, stream))
+	return toStatus(sendDryRun(backup, stream))
 }
 
-func sendDryRun(store *Store, stream gcStream) error {
-	totals, decisions, err := store.GC.DryRun(stream.Context())
+func sendDryRun(backup *Backup, stream gcStream) error {
+	totals, decisions, err := backup.GC.DryRun(stream.Context())
 	if err != nil {
 		return err
 	}
@@ -42,7 +42,7 @@ func sendDryRun(store *Store, stream gcStream) error {
 	if err != nil {
 		return err
 	}
-	for _, w := range store.Expirer.Remaining() {
+	for _, w := range backup.Expirer.Remaining() {
 		if err := stream.Send(decisionResponse(gc.Decision{Window: w, Reason: gc.WithinRetention}, appender.Relayed)); err != nil {
 			return err
 		}

@@ -57,13 +57,13 @@ func (s *Service) GetStatus(
 	}
 	var missing map[string]int
 	var incomplete []string
-	store := s.store.Load()
-	if store == nil {
+	backup := s.backup.Load()
+	if backup == nil {
 		r.WaitingFor = *s.waitingFor.Load()
 	} else {
-		missing = store.Missing()
-		incomplete = store.Incomplete()
-		addStoreStatus(r, store)
+		missing = backup.Missing()
+		incomplete = backup.Incomplete()
+		addBackupStatus(r, backup)
 		r.WriteDollarsPerMonth = monthlyPrice(r, len(zones.Zones), s.opts.Prices)
 	}
 	for _, z := range zones.Zones {
@@ -82,11 +82,11 @@ func (s *Service) GetStatus(
 	return r, nil
 }
 
-// addStoreStatus adds the parts of a status that exist only once the daemon has claimed an incarnation.
-func addStoreStatus(r *walbridgev1.GetStatusResponse, store *Store) {
-	stats := store.Copier.Stats()
-	r.Incarnation = store.Incarnation
-	r.Pool = store.PoolStatus()
+// addBackupStatus adds the parts of a status that exist only once the daemon has claimed an incarnation.
+func addBackupStatus(r *walbridgev1.GetStatusResponse, backup *Backup) {
+	stats := backup.Copier.Stats()
+	r.Incarnation = backup.Incarnation
+	r.Pool = backup.PoolStatus()
 	r.FramesWritten = stats.Frames
 	r.WritesPerSecond = stats.FramesPerSecond
 	r.WriteBytesPerSecond = stats.BytesPerSecond
@@ -101,9 +101,9 @@ func addStoreStatus(r *walbridgev1.GetStatusResponse, store *Store) {
 	r.Writers = &walbridgev1.WriterStatus{
 		Writers: uint32(stats.Writers), Busy: uint32(stats.Busy), Queued: uint32(stats.Queued),
 	}
-	r.BackupCheck = store.Auditor.Status()
-	r.BackupCheck.OverdueCopies = store.GC.Copies().Overdue
-	r.Gc = gcStatus(store.GC.Status(), store.Expirer.Errs())
+	r.BackupCheck = backup.Auditor.Status()
+	r.BackupCheck.OverdueCopies = backup.GC.Copies().Overdue
+	r.Gc = gcStatus(backup.GC.Status(), backup.Expirer.Errs())
 }
 
 // monthlyPrice returns the dollars that the backup's current writes to all buckets cost in a month, or nil if a price is unknown.

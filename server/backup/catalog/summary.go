@@ -50,14 +50,14 @@ func (s *Summary) Sections() (sections int64) {
 
 // SummaryName returns the name of the summary of exactly these objects. It contains a hash of their names and sizes, so
 // any change to the window makes readers ignore the earlier summaries.
-func (w *Window) SummaryName() string {
+func (w *WindowListing) SummaryName() string {
 	return fmt.Sprintf("%s/%s%x", w.Dir, frame.SummaryPrefix, w.hash())
 }
 
 // listingHash identifies the names and sizes of a window's objects.
 type listingHash [summaryHashBytes]byte
 
-func (w *Window) hash() listingHash {
+func (w *WindowListing) hash() listingHash {
 	hash := sha256.New()
 	var line []byte
 	for _, o := range w.Objects {
@@ -71,7 +71,7 @@ func (w *Window) hash() listingHash {
 }
 
 // summaryBytes returns the size of the window's largest summary object, or 0.
-func (w *Window) summaryBytes() (bytes int64) {
+func (w *WindowListing) summaryBytes() (bytes int64) {
 	for _, o := range w.Summaries {
 		bytes = max(bytes, o.Size)
 	}
@@ -80,12 +80,12 @@ func (w *Window) summaryBytes() (bytes int64) {
 
 // Summarize returns the stored summary of the window. If that is missing, stale or unreadable, it reads the index of
 // every frame instead.
-func (w *Window) Summarize(ctx context.Context, store Store) (*Summary, error) {
+func (w *WindowListing) Summarize(ctx context.Context, store Store) (*Summary, error) {
 	return w.summarize(ctx, store, nil)
 }
 
 // summarize is like Summarize, but may omit the groups of the topics that hasTopic rejects, unless that is nil.
-func (w *Window) summarize(ctx context.Context, store Store, hasTopic func(string) bool) (*Summary, error) {
+func (w *WindowListing) summarize(ctx context.Context, store Store, hasTopic func(string) bool) (*Summary, error) {
 	if stored := w.readStoredSummary(ctx, store, hasTopic); stored != nil {
 		return stored, nil
 	}
@@ -108,7 +108,7 @@ func (w *Window) summarize(ctx context.Context, store Store, hasTopic func(strin
 }
 
 // readStoredSummary returns the stored summary that matches the listing, or nil if it is absent or unusable.
-func (w *Window) readStoredSummary(ctx context.Context, store Store, hasTopic func(string) bool) *Summary {
+func (w *WindowListing) readStoredSummary(ctx context.Context, store Store, hasTopic func(string) bool) *Summary {
 	name := w.SummaryName()
 	for _, o := range w.Summaries {
 		if o.Name != name {

@@ -14,8 +14,8 @@ import (
 	"github.com/walbridge/walbridge/server/format/frame"
 )
 
-// Window is the listing of a window's directory. It omits objects that are neither data objects nor summaries.
-type Window struct {
+// WindowListing is the listing of a window's directory. It omits objects that are neither data objects nor summaries.
+type WindowListing struct {
 	Dir string
 	// Objects are the data objects, sorted by name, that is, oldest first. frame.ParseName accepts every name.
 	Objects []backends.Object
@@ -25,8 +25,8 @@ type Window struct {
 
 // ListWindow lists a window's directory. It omits the empty data objects in the archive. Such an object may be a copy that another
 // daemon is about to write and rely on, so GC must never delete it.
-func ListWindow(ctx context.Context, b backends.Bucket, dir string) (*Window, error) {
-	w := &Window{Dir: dir}
+func ListWindow(ctx context.Context, b backends.Bucket, dir string) (*WindowListing, error) {
+	w := &WindowListing{Dir: dir}
 	for o, err := range backends.ListBounded(ctx, b, dir) {
 		if err != nil {
 			return nil, err
@@ -47,7 +47,7 @@ func ListWindow(ctx context.Context, b backends.Bucket, dir string) (*Window, er
 func compareNames(x, y backends.Object) int { return strings.Compare(x.Name, y.Name) }
 
 // Names returns the names of the data objects and summaries.
-func (w *Window) Names() (names []string) {
+func (w *WindowListing) Names() (names []string) {
 	for _, o := range slices.Concat(w.Objects, w.Summaries) {
 		names = append(names, o.Name)
 	}
@@ -55,7 +55,7 @@ func (w *Window) Names() (names []string) {
 }
 
 // Bytes returns the total size of the data objects.
-func (w *Window) Bytes() (bytes int64) {
+func (w *WindowListing) Bytes() (bytes int64) {
 	for _, o := range w.Objects {
 		bytes += o.Size
 	}
@@ -77,7 +77,7 @@ type scanResult struct {
 //
 // It fails unless it has read every object: with backends.ErrChecksum if one is corrupt or needs a newer reader, and with
 // backends.ErrNotFound if one was deleted.
-func (w *Window) ScanAll(ctx context.Context, store Store, visit func(backends.Object, frame.Scanned) error) (isUnchanged bool, _ error) {
+func (w *WindowListing) ScanAll(ctx context.Context, store Store, visit func(backends.Object, frame.Scanned) error) (isUnchanged bool, _ error) {
 	result, err := w.scan(ctx, store, visit)
 	switch {
 	case err != nil:
@@ -95,15 +95,15 @@ func (w *Window) ScanAll(ctx context.Context, store Store, visit func(backends.O
 //
 // A rewrite writes new objects and then deletes the old objects, so a concurrent listing can miss both. The window is
 // therefore listed again after the scan, and whenever a listed object turns out to be deleted.
-func (w *Window) scan(
+func (w *WindowListing) scan(
 	ctx context.Context, store Store, visit func(backends.Object, frame.Scanned) error,
 ) (scanResult, error) {
 	s := &windowScan{store: store, visit: visit, visited: map[string]bool{}}
 	return s.run(ctx, w)
 }
 
-// run is Window.scan. It omits the objects that s has already visited.
-func (s *windowScan) run(ctx context.Context, w *Window) (scanResult, error) {
+// run is WindowListing.scan. It omits the objects that s has already visited.
+func (s *windowScan) run(ctx context.Context, w *WindowListing) (scanResult, error) {
 	if err := s.scanNew(ctx, w.Objects); err != nil {
 		return scanResult{}, err
 	}
@@ -124,7 +124,7 @@ func (s *windowScan) run(ctx context.Context, w *Window) (scanResult, error) {
 	}
 }
 
-// windowScan is the state of one call to Window.scan.
+// windowScan is the state of one call to WindowListing.scan.
 type windowScan struct {
 	store Store
 	// visited is the set of object names whose scan has started.

@@ -51,7 +51,7 @@ func mergeOnce(t *testing.T, f *catalogtest.Fixture, choose func() bool) {
 		_, err := compactor.Compact(t.Context(), Sources{Objects: sources}, parent, keepAll)
 		require.NoError(t, err)
 		for _, b := range f.Buckets {
-			_, err := b.Delete(t.Context(), (&catalog.Window{Objects: sources}).Names())
+			_, err := b.Delete(t.Context(), (&catalog.WindowListing{Objects: sources}).Names())
 			require.NoError(t, err)
 		}
 	}

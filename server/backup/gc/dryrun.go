@@ -39,8 +39,8 @@ func (c *Collector) DryRun(ctx context.Context) (Totals, iter.Seq[Decision], err
 		return Totals{}, nil, s.haltErr
 	}
 
-	windows := slices.DeleteFunc(slices.Clone(s.windows), func(w *window) bool { return w.content.isEmpty })
-	slices.SortFunc(windows, func(a, b *window) int { return a.Compare(b.Window) })
+	windows := slices.DeleteFunc(slices.Clone(s.windows), func(w *windowFacts) bool { return w.content.isEmpty })
+	slices.SortFunc(windows, func(a, b *windowFacts) int { return a.Compare(b.Window) })
 	decisions := func(yield func(Decision) bool) {
 		for _, w := range windows {
 			if !yield(Decision{Window: w.Window, Reason: s.picker.explain(w)}) {
@@ -51,7 +51,7 @@ func (c *Collector) DryRun(ctx context.Context) (Totals, iter.Seq[Decision], err
 	return s.picker.totals(windows), decisions, nil
 }
 
-func (p picker) totals(windows []*window) Totals {
+func (p picker) totals(windows []*windowFacts) Totals {
 	totals := Totals{Windows: len(windows)}
 	for _, w := range windows {
 		switch {
@@ -70,7 +70,7 @@ func (p picker) totals(windows []*window) Totals {
 const WithinRetention = "within retention"
 
 // explain returns the reason why a window of the backup still exists.
-func (p picker) explain(w *window) string {
+func (p picker) explain(w *windowFacts) string {
 	j, isDue := p.scheduledJob(w)
 	switch {
 	case w.closesAt.Equal(never):

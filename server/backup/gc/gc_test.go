@@ -361,7 +361,7 @@ func TestPartlyArchivedWindow(t *testing.T) {
 }
 
 // The stale report of a replaced host must not become the broker's latest pins.
-func TestSupersededDaemonStoresNoPins(t *testing.T) {
+func TestOlderDaemonStoresNoPins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fx := newFixture(t, false)
 		for zone := range fx.Buckets {

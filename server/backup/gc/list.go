@@ -22,12 +22,12 @@ const (
 	windowsTimeout = 5 * time.Minute
 )
 
-// ErrSuperseded indicates that a newer daemon serves the same broker. Only the newest daemon may delete.
-var ErrSuperseded = errors.New("superseded by a newer daemon for this broker")
+// ErrNewerDaemon indicates that a newer daemon serves the same broker. Only the newest daemon may delete.
+var ErrNewerDaemon = errors.New("superseded by a newer daemon for this broker")
 
 // listing is what one pass has found in the buckets.
 type listing struct {
-	// haltErr is set if this daemon is or may be superseded. The pass must then do nothing, and the other fields are unset.
+	// haltErr is set if the broker has or may have a newer daemon. The pass must then do nothing, and the other fields are unset.
 	haltErr error
 	// brokers has the daemon's own broker, and then the adopted ones.
 	brokers []brokerListing
@@ -137,7 +137,7 @@ func (l *lister) list(ctx context.Context, now time.Time, live []int32) listing 
 	return result
 }
 
-// listClaims begins a listing with the claims of this daemon's broker. It fails if the daemon is or may be superseded.
+// listClaims begins a listing with the claims of this daemon's broker. It fails if the broker has or may have a newer daemon.
 func (l *lister) listClaims(ctx context.Context) (listing, error) {
 	ctx, cancel := context.WithTimeout(ctx, claimsTimeout)
 	defer cancel()
@@ -150,7 +150,7 @@ func (l *lister) listClaims(ctx context.Context) (listing, error) {
 	if len(errs) >= l.opts.Quorum {
 		return listing{}, fmt.Errorf("too few reachable buckets to rule out a newer daemon for this broker: %w", zonal.join(errs))
 	}
-	if err := checkNotSuperseded(claims, len(errs), l.opts.Incarnation, l.opts.Quorum); err != nil {
+	if err := checkNoNewerDaemon(claims, len(errs), l.opts.Incarnation, l.opts.Quorum); err != nil {
 		return listing{}, err
 	}
 
@@ -165,9 +165,9 @@ func (l *lister) listClaims(ctx context.Context) (listing, error) {
 	return result, nil
 }
 
-// checkNotSuperseded returns nil only if no newer incarnation can have a claim in a quorum. It assumes that the unreachable buckets
+// checkNoNewerDaemon returns nil only if no newer incarnation can have a claim in a quorum. It assumes that the unreachable buckets
 // have the claim. A claim below quorum belongs to a daemon that has failed to start.
-func checkNotSuperseded(claims []map[uint32]int64, unreachable int, own uint32, quorum int) error {
+func checkNoNewerDaemon(claims []map[uint32]int64, unreachable int, own uint32, quorum int) error {
 	bucketsWithClaim := map[uint32]int{}
 	for _, inBucket := range claims {
 		for number := range inBucket {
@@ -176,7 +176,7 @@ func checkNotSuperseded(claims []map[uint32]int64, unreachable int, own uint32, 
 	}
 	for number, count := range bucketsWithClaim {
 		if number > own && count+unreachable >= quorum {
-			return fmt.Errorf("%w: found incarnation %d, running %d", ErrSuperseded, number, own)
+			return fmt.Errorf("%w: found incarnation %d, running %d", ErrNewerDaemon, number, own)
 		}
 	}
 	return nil

@@ -82,7 +82,7 @@ func TestCheckNotSuperseded(t *testing.T) {
 		"possibly superseded":    {claims: []claims{{8: 1, 9: 1}, {8: 1}}, unreachable: 1, want: "incarnation 9, running 8"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			err := checkNotSuperseded(tc.claims, tc.unreachable, 8, 2)
+			err := checkNoNewerDaemon(tc.claims, tc.unreachable, 8, 2)
 			if tc.want == "" {
 				require.NoError(t, err)
 			} else {

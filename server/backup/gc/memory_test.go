@@ -77,7 +77,7 @@ func (a agedArchive) List(_ context.Context, dir string) iter.Seq2[backends.Obje
 			return
 		}
 		object := backends.Object{Name: dir + "/" + ulid.MustNew(ulid.Timestamp(id.Start), nil).String(), Size: 100, IsArchived: true}
-		w := catalog.Window{Dir: dir, Objects: []backends.Object{object}}
+		w := catalog.WindowListing{Dir: dir, Objects: []backends.Object{object}}
 		if yield(object, nil) {
 			yield(backends.Object{Name: w.SummaryName(), Size: int64(len(a.summary(dir))), IsArchived: true}, nil)
 		}

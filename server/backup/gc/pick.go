@@ -30,7 +30,7 @@ type job struct {
 	// reason explains the job to an operator.
 	reason string
 	// windows has one window, except for a merge.
-	windows []*window
+	windows []*windowFacts
 }
 
 // picker chooses the jobs of one pass. Its methods are pure functions.
@@ -42,12 +42,12 @@ type picker struct {
 }
 
 // pick returns the jobs that are due, in the order in which they run.
-func (p picker) pick(windows []*window) []job {
+func (p picker) pick(windows []*windowFacts) []job {
 	var jobs []job
 	for _, w := range windows {
 		j, isDue := p.scheduledJob(w)
 		if isDue && !p.isBackingOff(w) {
-			j.windows = []*window{w}
+			j.windows = []*windowFacts{w}
 			jobs = append(jobs, j)
 		}
 	}
@@ -57,7 +57,7 @@ func (p picker) pick(windows []*window) []job {
 
 // scheduledJob returns the kind and the reason of the work that is due on a window. A week of backup has 10,080 windows and requests
 // are billed, so the rules inspect a window as rarely as possible.
-func (p picker) scheduledJob(w *window) (_ job, isDue bool) {
+func (p picker) scheduledJob(w *windowFacts) (_ job, isDue bool) {
 	c := w.content
 	switch {
 	case !w.isClosed(p.now):
@@ -80,7 +80,7 @@ func (p picker) scheduledJob(w *window) (_ job, isDue bool) {
 }
 
 // nextInspection returns the time at which a window is inspected again, even if nothing is known to have changed.
-func (p policy) nextInspection(w *window) time.Time {
+func (p policy) nextInspection(w *windowFacts) time.Time {
 	readAt := w.content.readAt
 	if readAt.IsZero() {
 		return readAt
@@ -99,7 +99,7 @@ func (p picker) doesRewritePay(c content) bool {
 
 // isMergeDue reports whether an archived window moves into its parent now. That requires usable pins: after a rollback of the cluster,
 // a merge could mix the records of two histories.
-func (p picker) isMergeDue(w *window) bool {
+func (p picker) isMergeDue(w *windowFacts) bool {
 	parent, hasParent := w.Parent()
 	isSmall := !w.content.isEmpty && w.content.archivedBytes < p.mergeBelowBytes
 	if !p.hasArchive || p.pins == nil || !hasParent || !isSmall {
@@ -115,7 +115,7 @@ func (p picker) isMergeDue(w *window) bool {
 }
 
 // isBackingOff reports whether a window waits after a failure. The wait doubles with each failure.
-func (p picker) isBackingOff(w *window) bool {
+func (p picker) isBackingOff(w *windowFacts) bool {
 	if w.failure == nil {
 		return false
 	}

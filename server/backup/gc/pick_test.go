@@ -128,7 +128,7 @@ func TestPick(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := tc.picker(t)
-			var windows []*window
+			var windows []*windowFacts
 			for _, f := range tc.windows {
 				windows = append(windows, f.window(p.policy))
 			}
@@ -170,7 +170,7 @@ func (s situation) picker(t *testing.T) picker {
 	return p
 }
 
-func (f facts) window(p policy) *window {
+func (f facts) window(p policy) *windowFacts {
 	id := frame.Window{Period: f.period, Start: timeOf(f.start)}
 	w := p.zonalWindow(id, owner{}, id.End())
 	watched := &framev1.Entry{TopicId: catalogtest.TopicID[:], Restorable: true, LastOffset: firstRequired}

@@ -60,8 +60,8 @@ type owner struct {
 	incarnation uint32
 }
 
-// isSupersededBy reports whether a newer daemon has written a window, which this one must then leave alone.
-func (o owner) isSupersededBy(id frame.Window) bool {
+// predatesWriterOf reports whether a newer daemon has written a window, which this one must then leave alone.
+func (o owner) predatesWriterOf(id frame.Window) bool {
 	return o.incarnation != 0 && id.Incarnation > o.incarnation
 }
 
@@ -70,9 +70,9 @@ var never = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // zonalWindow returns the facts about a window that the zonal buckets list for the first time. It trusts the clocks of earlier
 // daemons, because the age alone makes no record expire.
-func (p policy) zonalWindow(id frame.Window, o owner, now time.Time) *window {
-	if o.isSupersededBy(id) {
-		return &window{Window: id, closesAt: never, oldAt: never}
+func (p policy) zonalWindow(id frame.Window, o owner, now time.Time) *windowFacts {
+	if o.predatesWriterOf(id) {
+		return &windowFacts{Window: id, closesAt: never, oldAt: never}
 	}
 	end := id.End()
 	isFromTheFuture := id.Start.After(now)
@@ -81,7 +81,7 @@ func (p policy) zonalWindow(id frame.Window, o owner, now time.Time) *window {
 	}
 	// An object that was opened at the end of the window accepts writes for another maxOpenTime.
 	lastWrite := end.Add(p.maxOpenTime)
-	w := &window{Window: id, closesAt: lastWrite, oldAt: lastWrite.Add(p.minAge)}
+	w := &windowFacts{Window: id, closesAt: lastWrite, oldAt: lastWrite.Add(p.minAge)}
 	if id.Incarnation != o.incarnation { // If the other daemon's clock was behind, its objects may still be open.
 		w.closesAt = later(lastWrite, o.since.Add(p.maxOpenTime))
 	}
@@ -90,7 +90,7 @@ func (p policy) zonalWindow(id frame.Window, o owner, now time.Time) *window {
 
 // archivedWindow returns the facts about a window that only the archive has. Its records were old when they were archived, whatever
 // this daemon's clock and uptime are.
-func archivedWindow(id frame.Window) *window { return &window{Window: id} }
+func archivedWindow(id frame.Window) *windowFacts { return &windowFacts{Window: id} }
 
 func earlier(a, b time.Time) time.Time {
 	if b.Before(a) {

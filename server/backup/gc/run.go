@@ -27,7 +27,7 @@ const (
 
 // outcome is the result of a job for one of its windows.
 type outcome struct {
-	window *window
+	window *windowFacts
 	// err is set if the job has failed for this window. The fields after it are then unset.
 	err error
 	// isGone reports whether the job has deleted or merged the window.
@@ -149,11 +149,11 @@ func (j job) mustCopy(c content) bool {
 	return false
 }
 
-func (r runner) failed(w *window, err error) outcome {
+func (r runner) failed(w *windowFacts, err error) outcome {
 	return outcome{window: w, err: fmt.Errorf("%s: %w", w.Dir(r.opts.ClusterID), err)}
 }
 
-func (r runner) allFailed(windows []*window, err error) (outcomes []outcome) {
+func (r runner) allFailed(windows []*windowFacts, err error) (outcomes []outcome) {
 	for _, w := range windows {
 		outcomes = append(outcomes, r.failed(w, err))
 	}
@@ -170,8 +170,8 @@ func (r runner) pins() *catalog.PinHistory {
 
 // inspection is the listing of a window in both tiers, and the summary of exactly those objects.
 type inspection struct {
-	window  *window
-	listed  *catalog.Window
+	window  *windowFacts
+	listed  *catalog.WindowListing
 	summary *catalog.Summary
 	// sections counts the sections in the summary.
 	sections int64
@@ -190,7 +190,7 @@ var errChanged = errors.New("the objects changed while they were read")
 var errUnknownContent = errors.New("the content is unknown")
 
 // inspect lists and summarizes a window, and compares it with the pins.
-func (r runner) inspect(ctx context.Context, w *window) (*inspection, error) {
+func (r runner) inspect(ctx context.Context, w *windowFacts) (*inspection, error) {
 	listed, err := catalog.ListWindow(ctx, r.opts.Store, w.Dir(r.opts.ClusterID))
 	if err != nil {
 		return nil, err
@@ -267,7 +267,7 @@ func (r runner) delete(ctx context.Context, objects []backends.Object, remove fu
 }
 
 // keepRewritten returns the outcome for a window that a job has rewritten in place.
-func (r runner) keepRewritten(ctx context.Context, w *window) outcome {
+func (r runner) keepRewritten(ctx context.Context, w *windowFacts) outcome {
 	in, err := r.inspect(ctx, w)
 	if err != nil {
 		return r.failed(w, err)

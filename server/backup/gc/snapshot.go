@@ -15,7 +15,7 @@ import (
 type snapshot struct {
 	// picker is that of the last pass. Its time is zero before the first pass.
 	picker  picker
-	windows []*window
+	windows []*windowFacts
 	// oldestDue is the time since which the most overdue scheduled work has been waiting, or zero.
 	oldestDue                 time.Time
 	zonalBytes, archivedBytes int64
@@ -92,7 +92,7 @@ func (c *Collector) describeWindows(s *snapshot, p *pass) {
 		s.backupErr = c.table.lastErr
 	}
 
-	s.forPins.IsSuperseded = errors.Is(s.haltErr, ErrSuperseded)
+	s.forPins.HasNewerDaemon = errors.Is(s.haltErr, ErrNewerDaemon)
 	s.forPins.Deletions = catalog.DeletionExpiry{
 		MinAge:       c.policy.retention + c.policy.handoverTime,
 		StoredTopics: c.table.storedTopics(p.now, s.lag(p.now)),
@@ -111,7 +111,7 @@ func (c *Collector) describeBuckets(s, previous *snapshot, p *pass) {
 		}
 	}
 
-	if !s.forPins.IsSuperseded {
+	if !s.forPins.HasNewerDaemon {
 		s.relayBrokers = []int32{c.opts.BrokerID}
 	}
 	for _, broker := range p.listing.brokers {
@@ -131,7 +131,7 @@ func (s *snapshot) lag(now time.Time) time.Duration {
 // logChanges logs the beginning and the end of each kind of failure.
 func (c *Collector) logChanges(previous, s *snapshot) {
 	logger := c.opts.Logger
-	hasCauseChanged := previous.forPins.IsSuperseded != s.forPins.IsSuperseded
+	hasCauseChanged := previous.forPins.HasNewerDaemon != s.forPins.HasNewerDaemon
 	switch {
 	case s.haltErr != nil && (previous.haltErr == nil || hasCauseChanged):
 		logger.Warn("GC is halted; expired objects are not being deleted", "err", s.haltErr)

@@ -14,7 +14,7 @@ import (
 // table has the windows of the backup that this daemon collects. It is only a cache of the buckets.
 type table struct {
 	policy
-	windows map[frame.Window]*window
+	windows map[frame.Window]*windowFacts
 	// isFull reports whether the last listing of all tiers had windows that did not fit.
 	isFull bool
 	// lastErr is the error of the last job that has failed.
@@ -24,16 +24,16 @@ type table struct {
 }
 
 func newTable(p policy) table {
-	return table{policy: p, windows: map[frame.Window]*window{}, storedUntil: map[catalog.TopicID]time.Time{}}
+	return table{policy: p, windows: map[frame.Window]*windowFacts{}, storedUntil: map[catalog.TopicID]time.Time{}}
 }
 
 // all returns the windows in no particular order.
-func (t *table) all() []*window {
-	return slices.AppendSeq(make([]*window, 0, len(t.windows)), maps.Values(t.windows))
+func (t *table) all() []*windowFacts {
+	return slices.AppendSeq(make([]*windowFacts, 0, len(t.windows)), maps.Values(t.windows))
 }
 
 // update replaces a window with a changed copy.
-func (t *table) update(id frame.Window, change func(*window)) {
+func (t *table) update(id frame.Window, change func(*windowFacts)) {
 	next := *t.windows[id]
 	change(&next)
 	t.windows[id] = &next
@@ -83,7 +83,7 @@ func (t *table) addListedWindows(l listing, now time.Time) {
 			if w == nil {
 				t.add(t.zonalWindow(id, broker.owner, now), broker)
 			} else if w.content.isEmpty { // The inspection may have skipped a bucket that has just become reachable again.
-				t.update(id, func(w *window) { w.content.readAt = time.Time{} })
+				t.update(id, func(w *windowFacts) { w.content.readAt = time.Time{} })
 			}
 		}
 		for _, id := range broker.archived {
@@ -95,7 +95,7 @@ func (t *table) addListedWindows(l listing, now time.Time) {
 }
 
 // add adds a window, unless it is an adopted broker's and the table is full.
-func (t *table) add(w *window, broker brokerListing) {
+func (t *table) add(w *windowFacts, broker brokerListing) {
 	if broker.isAdopted() && len(t.windows) >= t.maxWindows {
 		t.isFull = true
 		return
@@ -105,7 +105,7 @@ func (t *table) add(w *window, broker brokerListing) {
 
 // markUninspected makes a window count as never inspected.
 func (t *table) markUninspected(id frame.Window) {
-	t.update(id, func(w *window) {
+	t.update(id, func(w *windowFacts) {
 		w.content = content{}
 		w.failure = nil
 	})
@@ -116,10 +116,10 @@ func (t *table) markDue(p picker) {
 	for id, w := range t.windows {
 		_, isDue := p.scheduledJob(w)
 		if isDue && w.dueSince.IsZero() {
-			t.update(id, func(w *window) { w.dueSince = p.now })
+			t.update(id, func(w *windowFacts) { w.dueSince = p.now })
 		}
 		if !isDue && !w.dueSince.IsZero() {
-			t.update(id, func(w *window) { w.dueSince = time.Time{} })
+			t.update(id, func(w *windowFacts) { w.dueSince = time.Time{} })
 		}
 	}
 }
@@ -159,12 +159,12 @@ func (t *table) recordFailure(id frame.Window, err error, now time.Time) {
 	if errors.Is(err, backends.ErrChecksum) || errors.Is(err, errUnknownContent) {
 		f.corruption = err
 	}
-	t.update(id, func(w *window) { w.failure = f })
+	t.update(id, func(w *windowFacts) { w.failure = f })
 }
 
 func (t *table) recordContent(o outcome) {
 	id := o.window.Window
-	t.update(id, func(w *window) {
+	t.update(id, func(w *windowFacts) {
 		w.content = o.content
 		w.failure = nil
 		w.dueSince = time.Time{}

@@ -9,8 +9,8 @@ import (
 	"github.com/walbridge/walbridge/server/format/frame"
 )
 
-// window has the facts about one window of the backup. Snapshots share it, so it is never modified: the table replaces it with a copy.
-type window struct {
+// windowFacts has the facts about one window of the backup. Snapshots share it, so it is never modified: the table replaces it with a copy.
+type windowFacts struct {
 	frame.Window
 	// closesAt is the time from which the window's objects accept no more writes.
 	closesAt time.Time
@@ -24,11 +24,11 @@ type window struct {
 	failure *failure
 }
 
-func (w *window) isClosed(now time.Time) bool { return !now.Before(w.closesAt) }
-func (w *window) isOld(now time.Time) bool    { return w.isClosed(now) && !now.Before(w.oldAt) }
+func (w *windowFacts) isClosed(now time.Time) bool { return !now.Before(w.closesAt) }
+func (w *windowFacts) isOld(now time.Time) bool    { return w.isClosed(now) && !now.Before(w.oldAt) }
 
 // failures counts the consecutive failed jobs on the window.
-func (w *window) failures() int {
+func (w *windowFacts) failures() int {
 	if w.failure == nil {
 		return 0
 	}

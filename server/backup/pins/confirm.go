@@ -31,7 +31,7 @@ type rollbackGuard struct {
 type conflict struct {
 	partition catalog.Partition
 	// storedAtMs is the time of the stored pin. It keeps changing if another broker really leads the partition, while this broker
-	// has not noticed that it is fenced. Such a conflict therefore does not last.
+	// has not noticed that the controller has fenced it. Such a conflict therefore does not last.
 	storedAtMs int64
 }
 
@@ -64,7 +64,7 @@ func findConflicts(broker int32, report *framev1.PinSet, stored *catalog.Pins) [
 // confirm returns nil if GC may act on the stored pins, because the broker's last report agrees with them. After a rollback of the
 // cluster, they would release records that Kafka has again.
 //
-// A conflict is normal just after a leader change, and while the broker is stopped or fenced. The error is ErrRolledBack only if a
+// A conflict is normal just after a leader change, and while the broker is not live. The error is ErrRolledBack only if a
 // live broker has had the same conflict for rollbackDelay, and then until the daemon restarts. Otherwise it is ErrUnconfirmed.
 func (g *rollbackGuard) confirm(broker int32, report Report, stored *catalog.Pins) error {
 	if g.alarm != nil {

@@ -27,11 +27,11 @@ const (
 type Report struct {
 	// Pins are the retention pins of the partitions that the broker leads.
 	Pins *framev1.PinSet
-	// LiveBrokers lists the unfenced brokers.
+	// LiveBrokers lists the brokers that the controller has not fenced.
 	LiveBrokers []int32
 	// IsBackupDisabled is set if the broker selects no topic. The report then counts only if the cluster has had a backup.
 	IsBackupDisabled bool
-	// Age is the time since the report arrived. The agent of a stopped or fenced broker sends none.
+	// Age is the time since the report arrived. Only the agent of a live broker sends reports.
 	Age time.Duration
 }
 

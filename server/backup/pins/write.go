@@ -28,8 +28,8 @@ const (
 
 // GCState is what the writes of the pins depend on, apart from the agent's report.
 type GCState struct {
-	// IsSuperseded reports whether a newer daemon serves the broker. The stale report of this one must then not be stored.
-	IsSuperseded bool
+	// HasNewerDaemon reports whether a newer daemon serves the broker. The stale report of this one must then not be stored.
+	HasNewerDaemon bool
 	// Deletions determines how long the pins list a deleted topic.
 	Deletions catalog.DeletionExpiry
 }
@@ -99,7 +99,7 @@ func (k *Keeper) Run(ctx context.Context, gcState func() GCState) {
 		}
 		report := k.Report().Pins
 		state := gcState()
-		if report == nil || state.IsSuperseded {
+		if report == nil || state.HasNewerDaemon {
 			continue
 		}
 		isDue := time.Since(last.started) >= writeInterval || !maps.Equal(stateOf(report), last.state)

@@ -10,8 +10,8 @@
 // back in time.
 //
 // Followers normally wait for an upload before they get its records. If no upload has been worth storing for a while, that
-// wait only adds latency. The Store then tells the leader to send all records inline at once. The uploads continue, so
-// that the Store notices when they are worth storing again.
+// wait only adds latency. The Writer then tells the leader to send all records inline at once. The uploads continue, so
+// that the Writer notices when they are worth storing again.
 package batchstore
 
 import (
@@ -44,7 +44,7 @@ type Objects struct {
 	Age time.Duration
 }
 
-// Options configures a Store. Fields without a default are required.
+// Options configures a Writer. Fields without a default are required.
 type Options struct {
 	Identity frame.Identity
 	Objects  Objects
@@ -58,8 +58,8 @@ type Options struct {
 	Registerer prometheus.Registerer
 }
 
-// Store writes record batches. It is safe for concurrent use.
-type Store struct {
+// Writer writes record batches. It is safe for concurrent use.
+type Writer struct {
 	opts Options
 	// zones is in order of preference.
 	zones []*zone
@@ -94,9 +94,9 @@ type Store struct {
 	readRequests costmodel.Meter
 }
 
-// New returns a Store. Writes succeed only while Run is running.
-func New(opts Options) (*Store, error) {
-	s := &Store{opts: opts}
+// New returns a Writer. Writes succeed only while Run is running.
+func New(opts Options) (*Writer, error) {
+	s := &Writer{opts: opts}
 	for _, target := range opts.Zones {
 		z, err := newZone(target, &s.opts)
 		if err != nil {
@@ -108,53 +108,53 @@ func New(opts Options) (*Store, error) {
 }
 
 // Run writes frames and probes buckets until ctx is done. It returns when all writes have ended.
-func (s *Store) Run(ctx context.Context) {
+func (w *Writer) Run(ctx context.Context) {
 	var zones sync.WaitGroup
-	for _, z := range s.zones {
+	for _, z := range w.zones {
 		zones.Go(func() { z.run(ctx) })
 	}
 	zones.Wait()
-	s.mu.Lock()
-	s.isStopped = true
-	s.mu.Unlock()
-	s.writesDone.Wait()
+	w.mu.Lock()
+	w.isStopped = true
+	w.mu.Unlock()
+	w.writesDone.Wait()
 }
 
 // Latency returns the measured latency, or zero after about 15 s without a write. An old measurement must expire, because
 // nothing replaces it while no records are stored.
-func (s *Store) Latency() costmodel.Latency {
+func (w *Writer) Latency() costmodel.Latency {
 	const minWritesPerSecond = 0.05
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.storedFrames.Rate(time.Now()) < minWritesPerSecond {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.storedFrames.Rate(time.Now()) < minWritesPerSecond {
 		return costmodel.Latency{}
 	}
-	return costmodel.Latency{Write: time.Duration(s.writeLatency), Round: time.Duration(s.roundLatency)}
+	return costmodel.Latency{Write: time.Duration(w.writeLatency), Round: time.Duration(w.roundLatency)}
 }
 
 // ObserveRound records the time from sending pointers to a follower until that follower's next fetch.
-func (s *Store) ObserveRound(round time.Duration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.roundLatency = s.roundLatency.Observe(round)
+func (w *Writer) ObserveRound(round time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.roundLatency = w.roundLatency.Observe(round)
 }
 
 // InlineReason returns why followers should not wait for uploads, or "" if they should.
-func (s *Store) InlineReason() health.Reason {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (w *Writer) InlineReason() health.Reason {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	switch {
-	case !s.hasUsableZone():
+	case !w.hasUsableZone():
 		return health.StoreUnavailable
-	case s.isAllInline:
+	case w.isAllInline:
 		return health.BelowMinSize
 	}
 	return ""
 }
 
 // hasUsableZone reports whether any zone's circuit breaker is closed.
-func (s *Store) hasUsableZone() bool {
-	for _, z := range s.zones {
+func (w *Writer) hasUsableZone() bool {
+	for _, z := range w.zones {
 		if !z.breaker.State().IsOpen() {
 			return true
 		}
@@ -164,9 +164,9 @@ func (s *Store) hasUsableZone() bool {
 
 // chooseZone returns the zone for a write, or nil if all circuit breakers are open. It prefers a zone without recent
 // failures. It returns avoid, which may be nil, only if no other zone is usable.
-func (s *Store) chooseZone(avoid *zone) *zone {
+func (w *Writer) chooseZone(avoid *zone) *zone {
 	var lastResort *zone
-	for z := range s.candidateZones() {
+	for z := range w.candidateZones() {
 		state := z.breaker.State()
 		if state.IsOpen() {
 			continue
@@ -183,14 +183,14 @@ func (s *Store) chooseZone(avoid *zone) *zone {
 
 // candidateZones yields the preferred zone, and then its substitutes. The substitutes take turns at being first, so that
 // they share the load of a failed bucket.
-func (s *Store) candidateZones() iter.Seq[*zone] {
+func (w *Writer) candidateZones() iter.Seq[*zone] {
 	return func(yield func(*zone) bool) {
-		if len(s.zones) == 0 || !yield(s.zones[0]) {
+		if len(w.zones) == 0 || !yield(w.zones[0]) {
 			return
 		}
-		substitutes := s.zones[1:]
+		substitutes := w.zones[1:]
 		count := uint64(len(substitutes))
-		turn := s.substituteTurn.Add(1)
+		turn := w.substituteTurn.Add(1)
 		for i := range count {
 			if !yield(substitutes[(turn+i+1)%count]) {
 				return
@@ -201,11 +201,11 @@ func (s *Store) candidateZones() iter.Seq[*zone] {
 
 // ReportReadFailure reports that a follower could not read recent batches. The follower may be at fault, so this triggers
 // a probe of the buckets in use instead of counting as a failure.
-func (s *Store) ReportReadFailure() {
-	inUse := s.zones[1:]
-	isPreferredInUse := s.chooseZone(nil) == s.zones[0]
+func (w *Writer) ReportReadFailure() {
+	inUse := w.zones[1:]
+	isPreferredInUse := w.chooseZone(nil) == w.zones[0]
 	if isPreferredInUse {
-		inUse = s.zones[:1]
+		inUse = w.zones[:1]
 	}
 	for _, z := range inUse {
 		z.breaker.Suspect()
@@ -228,9 +228,9 @@ type ZoneStatus struct {
 }
 
 // Status returns the status of each bucket, in order of preference.
-func (s *Store) Status() []ZoneStatus {
+func (w *Writer) Status() []ZoneStatus {
 	var statuses []ZoneStatus
-	for _, z := range s.zones {
+	for _, z := range w.zones {
 		status := z.status()
 		status.Pool = z.objects.Stats()
 		statuses = append(statuses, status)

@@ -36,15 +36,15 @@ const (
 
 var express = costmodel.New(cost.Storage{}, 0, time.Hour)
 
-// fixture is a Store with the default policy and the zones a and b, whose writes take writeTime.
+// fixture is a Writer with the default policy and the zones a and b, whose writes take writeTime.
 type fixture struct {
-	*batchstore.Store
+	*batchstore.Writer
 	faults  [2]*faulty.Plan
 	buckets map[string]backends.Bucket
 }
 
-// startStore runs a Store until the test ends.
-func startStore(t *testing.T, p costmodel.Policy, memory int64, zones ...backends.Zone) *batchstore.Store {
+// startWriter runs a Writer until the test ends.
+func startWriter(t *testing.T, p costmodel.Policy, memory int64, zones ...backends.Zone) *batchstore.Writer {
 	s, err := batchstore.New(batchstore.Options{
 		Identity: frame.Identity{ClusterID: "c", BrokerID: 1, Incarnation: 1}, Zones: zones, Policy: p,
 		Memory: buffer.NewBudget(memory), Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
@@ -67,7 +67,7 @@ func withStore(t *testing.T, test func(*testing.T, *fixture)) {
 			f.buckets[name] = mem.New(mem.Options{Appends: 1})
 			zones = append(zones, backends.Zone{Name: name, Bucket: faulty.Wrap(f.buckets[name], f.faults[i])})
 		}
-		f.Store = startStore(t, express, 16<<20, zones...)
+		f.Writer = startWriter(t, express, 16<<20, zones...)
 		test(t, f)
 	})
 }
@@ -249,7 +249,7 @@ func TestAppendGetsTheWholeTimeout(t *testing.T) {
 			assert.False(t, backends.AllowsRetries(ctx))
 			return nil
 		}}
-		f := &fixture{Store: startStore(t, express, 16<<20, backends.Zone{Name: "a", Bucket: bucket})}
+		f := &fixture{Writer: startWriter(t, express, 16<<20, backends.Zone{Name: "a", Bucket: bucket})}
 		require.Equal(t, written{zone: "a"}, f.write(size))
 	})
 }
@@ -260,7 +260,7 @@ func TestBackoffWhenOnlyProbesSucceed(t *testing.T) {
 			<-ctx.Done()
 			return ctx.Err()
 		}}
-		f := &fixture{Store: startStore(t, express, 16<<20, backends.Zone{Name: "a", Bucket: bucket})}
+		f := &fixture{Writer: startWriter(t, express, 16<<20, backends.Zone{Name: "a", Bucket: bucket})}
 		timeouts := 0
 		for range 500 {
 			if f.write(large).took > 0 {
@@ -294,7 +294,7 @@ func TestSlowBucketsCostLittle(t *testing.T) {
 						bucket := probeOnlyBucket{mem.New(mem.Options{Appends: 1}), func(context.Context) error { return nil }}
 						zones = append(zones, backends.Zone{Name: name, Bucket: faulty.Wrap(bucket, plan)})
 					}
-					f := &fixture{Store: startStore(t, policy, 16<<20, zones...)}
+					f := &fixture{Writer: startWriter(t, policy, 16<<20, zones...)}
 					ratio := f.costRatio(t, size, 2*time.Minute)
 					t.Logf("%.3f times the cost of direct replication", ratio)
 					assert.LessOrEqual(t, ratio, maxCostRatio)

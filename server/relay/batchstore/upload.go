@@ -33,31 +33,31 @@ type Section struct {
 // Write stores the sections as one encrypted frame, if that is cheaper than sending them inline. It returns a pointer
 // for each section, or else the reason for sending them inline. It returns within the policy's Timeout, and the caller
 // may then reuse the sections' bytes.
-func (s *Store) Write(sections []Section) ([]pointer.Pointer, health.Reason) {
+func (w *Writer) Write(sections []Section) ([]pointer.Pointer, health.Reason) {
 	start := time.Now()
-	upload := s.describeUpload(sections)
-	admitted, inlineReason := s.admit(start, upload)
+	upload := w.describeUpload(sections)
+	admitted, inlineReason := w.admit(start, upload)
 	if inlineReason != "" {
 		return nil, inlineReason
 	}
-	f, key, err := s.encode(sections, admitted.bytes)
+	f, key, err := w.encode(sections, admitted.bytes)
 	if err != nil {
-		s.release(admitted)
-		s.opts.Logger.Warn("relay: cannot encode an upload; sending its records inline", "err", err)
+		w.release(admitted)
+		w.opts.Logger.Warn("relay: cannot encode an upload; sending its records inline", "err", err)
 		return nil, health.StoreUnavailable
 	}
 
-	stored, err := s.writeHedged(admitted, f)
+	stored, err := w.writeHedged(admitted, f)
 	if err != nil { // The zones have recorded their errors.
 		return nil, health.StoreUnavailable
 	}
-	s.recordStored(start, upload)
+	w.recordStored(start, upload)
 	return stored.pointers(f.Index.Entries, key), ""
 }
 
 // describeUpload returns the input of the cost model: the bytes of the sections, and the requests that it takes to write
 // them and for the followers to read them.
-func (s *Store) describeUpload(sections []Section) costmodel.Upload {
+func (w *Writer) describeUpload(sections []Section) costmodel.Upload {
 	upload := costmodel.Upload{Writes: 1, Sections: float64(len(sections))}
 	pointersByReader := map[int32][]pointer.Pointer{}
 	position := 0
@@ -71,7 +71,7 @@ func (s *Store) describeUpload(sections []Section) costmodel.Upload {
 	}
 	upload.Bytes = float64(position)
 
-	coalescing := s.opts.Policy.Coalescing()
+	coalescing := w.opts.Policy.Coalescing()
 	for _, pointers := range pointersByReader {
 		upload.Reads += float64(len(coalescing.Reads(pointers)))
 		upload.Pointers += float64(len(pointers))
@@ -91,87 +91,87 @@ type admission struct {
 
 // admit decides whether to store an upload. It returns either the reason for sending the upload inline, or an admission
 // that the caller must release.
-func (s *Store) admit(now time.Time, upload costmodel.Upload) (admission, health.Reason) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.uploadedBytes = s.uploadedBytes.Add(now, upload.Bytes)
-	s.fetchedBytes = s.fetchedBytes.Add(now, upload.Fetched)
-	isWorthwhile := s.isWorthwhile(now, upload)
+func (w *Writer) admit(now time.Time, upload costmodel.Upload) (admission, health.Reason) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.uploadedBytes = w.uploadedBytes.Add(now, upload.Bytes)
+	w.fetchedBytes = w.fetchedBytes.Add(now, upload.Fetched)
+	isWorthwhile := w.isWorthwhile(now, upload)
 	if isWorthwhile {
-		s.lastWorthwhile = now
+		w.lastWorthwhile = now
 	}
 	// While all records are sent inline, the followers have already received this upload's records.
-	wasAllInline := s.isAllInline
-	s.isAllInline = now.Sub(s.lastWorthwhile) > InlineDelay
+	wasAllInline := w.isAllInline
+	w.isAllInline = now.Sub(w.lastWorthwhile) > InlineDelay
 
-	admitted := admission{zone: s.chooseZone(nil), bytes: int(upload.Bytes), hedgeDelay: never}
+	admitted := admission{zone: w.chooseZone(nil), bytes: int(upload.Bytes), hedgeDelay: never}
 	switch {
-	case admitted.zone == nil || s.isStopped:
+	case admitted.zone == nil || w.isStopped:
 		return admission{}, health.StoreUnavailable
 	case !isWorthwhile || wasAllInline:
 		return admission{}, health.BelowMinSize
-	case s.writesInProgress >= maxParallelWrites:
+	case w.writesInProgress >= maxParallelWrites:
 		return admission{}, health.BufferFull
 	}
-	if !s.opts.Memory.TryAcquire(int64(admitted.bytes)) {
+	if !w.opts.Memory.TryAcquire(int64(admitted.bytes)) {
 		return admission{}, health.BufferFull
 	}
-	s.writesInProgress++
-	s.writesDone.Add(1)
-	s.hedges = s.hedges.Earn()
-	if s.opts.Policy.CanAffordHedge(upload) {
-		admitted.hedgeDelay = s.opts.Policy.HedgeDelay(time.Duration(s.writeLatency), admitted.bytes)
+	w.writesInProgress++
+	w.writesDone.Add(1)
+	w.hedges = w.hedges.Earn()
+	if w.opts.Policy.CanAffordHedge(upload) {
+		admitted.hedgeDelay = w.opts.Policy.HedgeDelay(time.Duration(w.writeLatency), admitted.bytes)
 	}
 	return admitted, ""
 }
 
 // isWorthwhile reports whether storing an upload is expected to save money. The caller holds mu.
-func (s *Store) isWorthwhile(now time.Time, upload costmodel.Upload) bool {
+func (w *Writer) isWorthwhile(now time.Time, upload costmodel.Upload) bool {
 	// Failed and hedged writes are billed too, so price the upload with the measured requests per stored frame. The
 	// added request per second pulls that ratio towards 1 when there are few writes.
 	expected := upload
-	expected.Attempts = (s.writeRequests.Rate(now) + 1) / (s.storedFrames.Rate(now) + 1)
+	expected.Attempts = (w.writeRequests.Rate(now) + 1) / (w.storedFrames.Rate(now) + 1)
 	expected.Writes = max(expected.Attempts, 1)
-	if !s.opts.Policy.IsWorthStoring(expected) {
+	if !w.opts.Policy.IsWorthStoring(expected) {
 		return false
 	}
 	// Near the break-even rate, only occasional uploads are large enough, and one hedge can cost more than they all save.
 	// So the upload must either pay for its own hedge, or be typical of the recent traffic.
-	return s.opts.Policy.CanAffordHedge(expected) || s.opts.Policy.IsWorthStoring(s.meanUpload(now))
+	return w.opts.Policy.CanAffordHedge(expected) || w.opts.Policy.IsWorthStoring(w.meanUpload(now))
 }
 
 // meanUpload returns the upload that the recent traffic would yield in the longest upload interval, which is the latency
 // target. The caller holds mu.
-func (s *Store) meanUpload(now time.Time) costmodel.Upload {
+func (w *Writer) meanUpload(now time.Time) costmodel.Upload {
 	// extraFramesPerSecond makes the measured reads per frame decay while nothing is stored. Otherwise an old, high ratio
 	// could prevent writes indefinitely.
 	const extraFramesPerSecond = 0.1
-	intervalSeconds := s.opts.Policy.Target.Seconds()
+	intervalSeconds := w.opts.Policy.Target.Seconds()
 	return costmodel.Upload{
-		Bytes:   s.uploadedBytes.Rate(now) * intervalSeconds,
-		Fetched: s.fetchedBytes.Rate(now) * intervalSeconds,
+		Bytes:   w.uploadedBytes.Rate(now) * intervalSeconds,
+		Fetched: w.fetchedBytes.Rate(now) * intervalSeconds,
 		Writes:  1,
-		Reads:   s.readRequests.Rate(now) / (s.storedFrames.Rate(now) + extraFramesPerSecond),
+		Reads:   w.readRequests.Rate(now) / (w.storedFrames.Rate(now) + extraFramesPerSecond),
 	}
 }
 
 // release returns the memory and the write slot of an admission.
-func (s *Store) release(admitted admission) {
-	s.opts.Memory.Release(int64(admitted.bytes))
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.writesInProgress--
-	s.writesDone.Done()
+func (w *Writer) release(admitted admission) {
+	w.opts.Memory.Release(int64(admitted.bytes))
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.writesInProgress--
+	w.writesDone.Done()
 }
 
 // recordStored updates the measurements after a write that succeeded in time.
-func (s *Store) recordStored(start time.Time, upload costmodel.Upload) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (w *Writer) recordStored(start time.Time, upload costmodel.Upload) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	now := time.Now()
-	s.writeLatency = s.writeLatency.Observe(now.Sub(start))
-	s.storedFrames = s.storedFrames.Add(now, 1)
-	s.readRequests = s.readRequests.Add(now, upload.Reads)
+	w.writeLatency = w.writeLatency.Observe(now.Sub(start))
+	w.storedFrames = w.storedFrames.Add(now, 1)
+	w.readRequests = w.readRequests.Add(now, upload.Reads)
 }
 
 // storedFrame is the result of a successful write.
@@ -200,8 +200,8 @@ func (f storedFrame) pointers(entries []*framev1.Entry, key frame.Key) []pointer
 // writeHedged writes the frame to the admitted zone. If that request is slow or fails, it sends a second request, if
 // possible to another zone. It releases the admission when both requests have ended, which can be after it has returned.
 // The outcome of the slower request still determines its bucket's health.
-func (s *Store) writeHedged(admitted admission, f *frame.Frame) (storedFrame, error) {
-	timeout := s.opts.Policy.Timeout(admitted.bytes)
+func (w *Writer) writeHedged(admitted admission, f *frame.Frame) (storedFrame, error) {
+	timeout := w.opts.Policy.Timeout(admitted.bytes)
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	var requests sync.WaitGroup
@@ -212,7 +212,7 @@ func (s *Store) writeHedged(admitted admission, f *frame.Frame) (storedFrame, er
 			requestCtx, cancelRequest := context.WithTimeout(context.Background(), timeout)
 			defer cancelRequest()
 			extent, err := z.write(backends.WithoutRetries(requestCtx), f) // The hedge replaces the retry of a slow request.
-			s.countWriteRequest()
+			w.countWriteRequest()
 			return storedFrame{extent: extent, zoneName: z.name}, err
 		}
 	}
@@ -220,7 +220,7 @@ func (s *Store) writeHedged(admitted admission, f *frame.Frame) (storedFrame, er
 		First: writeTo(admitted.zone),
 		Delay: admitted.hedgeDelay,
 		Second: func() hedge.Request[storedFrame] {
-			if second := s.chooseZone(admitted.zone); second != nil && s.spendHedge() {
+			if second := w.chooseZone(admitted.zone); second != nil && w.spendHedge() {
 				return writeTo(second)
 			}
 			return nil
@@ -228,31 +228,31 @@ func (s *Store) writeHedged(admitted admission, f *frame.Frame) (storedFrame, er
 	}.Do(ctx)
 	go func() {
 		requests.Wait()
-		s.release(admitted)
+		w.release(admitted)
 	}()
 	return stored, err
 }
 
-func (s *Store) countWriteRequest() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.writeRequests = s.writeRequests.Add(time.Now(), 1)
+func (w *Writer) countWriteRequest() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.writeRequests = w.writeRequests.Add(time.Now(), 1)
 }
 
 // spendHedge takes one request from the hedge budget. It reports false if the budget is used up.
-func (s *Store) spendHedge() (isAllowed bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.hedges, isAllowed = s.hedges.Spend()
+func (w *Writer) spendHedge() (isAllowed bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.hedges, isAllowed = w.hedges.Spend()
 	return isAllowed
 }
 
 // encode encrypts the sections, which have size bytes in total, into a new frame. The frame's own memory is never reused,
 // because a bucket may still read it after the write has returned.
-func (s *Store) encode(sections []Section, size int) (*frame.Frame, frame.Key, error) {
+func (w *Writer) encode(sections []Section, size int) (*frame.Frame, frame.Key, error) {
 	scratch := buffer.Get(size)
 	defer scratch.Free()
-	return frame.EncodeEncrypted(s.opts.Identity, relayedSections(sections, scratch.Bytes[:0]))
+	return frame.EncodeEncrypted(w.opts.Identity, relayedSections(sections, scratch.Bytes[:0]))
 }
 
 // relayedSections prepares the sections for encryption. It keeps only the metadata that the relay's frames have, and joins

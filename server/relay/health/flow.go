@@ -12,11 +12,11 @@ import (
 const (
 	// Interval is the duration of a Sample.
 	Interval = time.Second
-	// Window is the number of samples on which a verdict is based.
-	Window = 10
+	// MaxSamples is the number of samples on which a verdict is based.
+	MaxSamples = 10
 	// minFaultRatio is the share of faults that makes a sample faulty, among the bytes that should go through the relay.
 	minFaultRatio = 0.1
-	// minFaultySamples is the number of faulty samples in the window that makes a flow failing. A route change, a single
+	// minFaultySamples is the number of recent faulty samples that makes a flow failing. A route change, a single
 	// cooldown or a broker's crash does not last that long.
 	minFaultySamples = 3
 	// minorCauseRatio is the fraction of a healthy flow's relayed bytes below which a cause needs no remedy. Even a healthy
@@ -108,7 +108,7 @@ type Flow struct {
 	Replicated uint64
 	// CrossAZ is the total of [Sample.CrossAZ] since the daemon started.
 	CrossAZ uint64
-	// Samples holds at most Window consecutive samples, oldest first.
+	// Samples holds at most MaxSamples consecutive samples, oldest first.
 	Samples []Sample
 }
 

@@ -81,7 +81,7 @@ func explainPolicy(topic *walbridgev1.DirectTopic, routes []*walbridgev1.TopicRo
 			continue
 		}
 		if route.GetRelayed() && route.GetDirectPartitions() == 0 {
-			// A topic that has just become relayed still has direct traffic in the window.
+			// A topic that has just become relayed still has direct traffic in its samples.
 			topic.Cause.Detail = "was direct until recently; now relayed"
 			topic.Cause.Remedy = ""
 			continue

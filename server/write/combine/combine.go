@@ -4,10 +4,10 @@
 // An upload takes these steps:
 //
 //  1. It waits in a queue until one interval after the queue's previous write, or until the uploads fill a frame
-//     (queue.go). The uploads that leave the queue together are a batch, which is unrelated to Kafka's record batches.
+//     (queue.go). The uploads that leave the queue together are a group, as in a database's group commit.
 //     Each [Urgency] has its own queue and writers, so a waiting client never waits for the bytes of a backlog.
-//  2. One of the queue's writers encodes the batch as a frame, and passes it to its appender (writer.go).
-//  3. After a timeout, the uploads return to the queue, which then lets fewer bytes be written at a time (window.go).
+//  2. One of the queue's writers encodes the group as a frame, and passes it to its appender (writer.go).
+//  3. After a timeout, the uploads return to the queue, which then lets fewer bytes be written at a time (limit.go).
 package combine
 
 import (
@@ -88,7 +88,7 @@ func New(opts Options) (*Combiner, error) {
 
 // addQueue adds the queue and the writers of the next Urgency.
 func (c *Combiner) addQueue(interval time.Duration) error {
-	limit := newWindow(c.opts.Writers, c.opts.MaxFrameBytes-c.emptyFrameBytes, c.opts.Appender.SlowAppend)
+	limit := newWriteLimit(c.opts.Writers, c.opts.MaxFrameBytes-c.emptyFrameBytes, c.opts.Appender.SlowAppend)
 	q := newQueue(interval, limit, c.opts.MaxQueued)
 	c.queues = append(c.queues, q)
 	for range c.opts.Writers {

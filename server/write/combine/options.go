@@ -14,7 +14,7 @@ type Options struct {
 	// Identity is written into every frame. Required.
 	Identity frame.Identity
 	// Appender configures the appender of each writer. After an append has timed out, the writers write less at a time; see
-	// window. Required.
+	// writeLimit. Required.
 	Appender appender.Options
 
 	// Writers is how many frames of each [Urgency] are written in parallel. Default 4.

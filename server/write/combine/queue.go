@@ -23,7 +23,7 @@ type request struct {
 	sections []frame.Section
 	// size is how many bytes the sections add to a frame, including their index entries.
 	size int64
-	// staleAt is when the request has used three quarters of its time. While the window limits the writes, a stale request is
+	// staleAt is when the request has used three quarters of its time. While the write limit is in effect, a stale request is
 	// not written. Otherwise a long queue would spend the link on requests whose callers give up during the write.
 	staleAt time.Time
 
@@ -35,10 +35,10 @@ type request struct {
 	lastAttemptErr atomic.Pointer[error]
 }
 
-// sizeOf returns the total size of a batch's requests.
-func sizeOf(batch []*request) int64 {
+// sizeOf returns the total size of a group's requests.
+func sizeOf(group []*request) int64 {
 	var bytes int64
-	for _, r := range batch {
+	for _, r := range group {
 		bytes += r.size
 	}
 	return bytes
@@ -51,32 +51,32 @@ func (r *request) complete(result Result, err error) {
 	close(r.done)
 }
 
-// queue has the uploads that no writer has taken yet, in FIFO order. It divides them into batches, each of which becomes
+// queue has the uploads that no writer has taken yet, in FIFO order. It divides them into groups, each of which becomes
 // one frame. It is safe for concurrent use.
 type queue struct {
 	interval    time.Duration
 	maxRequests int
-	// turn is a lock that can be awaited with a context. The writer that holds it collects the next batch, and the other
+	// turn is a lock that can be awaited with a context. The writer that holds it collects the next group, and the other
 	// idle writers wait in line.
 	turn chan struct{}
-	// changed wakes the writer that holds turn, if a batch may be due sooner than that writer expects.
+	// changed wakes the writer that holds turn, if a group may be due sooner than that writer expects.
 	changed chan struct{}
 
 	mu           sync.Mutex
 	waiting      []*request
 	waitingBytes int64
-	// lastWrite is when a writer took the previous batch.
+	// lastWrite is when a writer took the previous group.
 	lastWrite time.Time
 	isClosed  bool
-	window    window
-	// lastTimeout is the error that has last closed the window.
+	limit     writeLimit
+	// lastTimeout is the error that has last lowered the write limit.
 	lastTimeout error
 }
 
-func newQueue(interval time.Duration, limit window, maxRequests int) *queue {
+func newQueue(interval time.Duration, limit writeLimit, maxRequests int) *queue {
 	return &queue{
 		interval:    interval,
-		window:      limit,
+		limit:       limit,
 		maxRequests: maxRequests,
 		turn:        make(chan struct{}, 1),
 		changed:     make(chan struct{}, 1),
@@ -135,46 +135,46 @@ func (q *queue) wake() {
 func (q *queue) recordSuccess(bytes int64, took time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.window.recordSuccess(bytes, took, time.Now())
+	q.limit.recordSuccess(bytes, took, time.Now())
 }
 
-// recordTimeout records that an append has timed out. It reports whether the window was fully open until now.
-func (q *queue) recordTimeout(err error) (wasFullyOpen bool) {
+// recordTimeout records that an append has timed out. It reports whether the write limit was lifted until now.
+func (q *queue) recordTimeout(err error) (wasLifted bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	wasFullyOpen = q.window.isFullyOpen()
-	q.window.recordTimeout(time.Now())
+	wasLifted = q.limit.isLifted()
+	q.limit.recordTimeout(time.Now())
 	q.lastTimeout = err
-	return wasFullyOpen
+	return wasLifted
 }
 
-// isLimited reports whether the window limits the writes.
+// isLimited reports whether the write limit is in effect.
 func (q *queue) isLimited() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return !q.window.isFullyOpen()
+	return !q.limit.isLifted()
 }
 
-// putBack returns the requests of a batch to the head of the queue. The caller must still call release.
+// putBack returns the requests of a group to the head of the queue. The caller must still call release.
 //
-// A request that is much larger than the smallest window goes to the end instead. It may be too large for the link, and would then time out
+// A request that is much larger than the lowest limit goes to the end instead. It may be too large for the link, and would then time out
 // again and again while all others wait.
-func (q *queue) putBack(batch []*request) {
+func (q *queue) putBack(group []*request) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	position := 0
-	if len(batch) == 1 && batch[0].size > 2*minWindowBytes {
+	if len(group) == 1 && group[0].size > 2*minLimitBytes {
 		position = len(q.waiting)
 	}
-	q.waiting = slices.Insert(q.waiting, position, batch...)
-	q.waitingBytes += sizeOf(batch)
+	q.waiting = slices.Insert(q.waiting, position, group...)
+	q.waitingBytes += sizeOf(group)
 }
 
-// release records that a batch is no longer in flight.
-func (q *queue) release(batch []*request) {
+// release records that a group is no longer in flight.
+func (q *queue) release(group []*request) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.window.inFlightBytes -= sizeOf(batch)
+	q.limit.inFlightBytes -= sizeOf(group)
 	if len(q.waiting) > 0 {
 		q.wake()
 	}
@@ -202,8 +202,8 @@ func writeDelay(interval, sinceLastWrite time.Duration, waitingBytes int64) time
 	return interval - sinceLastWrite
 }
 
-// nextBatch waits until a batch is due. It returns at least one request, or the error of ctx. The caller must release the batch.
-func (q *queue) nextBatch(ctx context.Context) ([]*request, error) {
+// nextGroup waits until a group is due. It returns at least one request, or the error of ctx. The caller must release the group.
+func (q *queue) nextGroup(ctx context.Context) ([]*request, error) {
 	select {
 	case q.turn <- struct{}{}:
 		defer func() { <-q.turn }()
@@ -211,11 +211,11 @@ func (q *queue) nextBatch(ctx context.Context) ([]*request, error) {
 		return nil, ctx.Err()
 	}
 	for {
-		batch, delay := q.takeBatch(time.Now())
-		if batch != nil {
-			return batch, nil
+		group, delay := q.takeGroup(time.Now())
+		if group != nil {
+			return group, nil
 		}
-		var due <-chan time.Time // It stays nil, and blocks forever, if the queue is empty or the window is full.
+		var due <-chan time.Time // It stays nil, and blocks forever, if the queue is empty or the write limit is reached.
 		if delay > 0 {
 			due = time.After(delay)
 		}
@@ -228,13 +228,13 @@ func (q *queue) nextBatch(ctx context.Context) ([]*request, error) {
 	}
 }
 
-// takeBatch removes and returns the next batch if it is due. Otherwise it returns the time until then, or
-// zero if the queue is empty or the window is full.
-func (q *queue) takeBatch(now time.Time) (batch []*request, delay time.Duration) {
+// takeGroup removes and returns the next group if it is due. Otherwise it returns the time until then, or
+// zero if the queue is empty or the write limit is reached.
+func (q *queue) takeGroup(now time.Time) (group []*request, delay time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.window.openIfCalm(now)
-	if !q.window.isFullyOpen() {
+	q.limit.liftIfCalm(now)
+	if !q.limit.isLifted() {
 		q.failStale(now)
 	}
 	if len(q.waiting) == 0 {
@@ -248,21 +248,21 @@ func (q *queue) takeBatch(now time.Time) (batch []*request, delay time.Duration)
 	count := 1
 	bytes := q.waiting[0].size
 	for _, next := range q.waiting[1:] {
-		if bytes+next.size > q.window.batchBytes() {
+		if bytes+next.size > q.limit.groupBytes() {
 			break
 		}
 		bytes += next.size
 		count++
 	}
-	if !q.window.admits(bytes) {
+	if !q.limit.admits(bytes) {
 		return nil, 0
 	}
-	q.window.inFlightBytes += bytes
+	q.limit.inFlightBytes += bytes
 	q.lastWrite = now
-	batch = slices.Clone(q.waiting[:count])
+	group = slices.Clone(q.waiting[:count])
 	q.waiting = slices.Delete(q.waiting, 0, count)
 	q.waitingBytes -= bytes
-	return batch, 0
+	return group, 0
 }
 
 // failStale removes and fails the requests that are stale, or whose callers have given up. The caller holds mu.
