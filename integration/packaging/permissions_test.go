@@ -87,14 +87,10 @@ func requiredGrants(t *testing.T, bucketURL string) (grants []string) {
 	return grants
 }
 
-// awsRequestsInSource returns the requests that package s3 sends through the SDK, those for objects that it builds
-// itself, and those to EC2.
+// awsRequestsInSource returns the requests that package s3 sends through the SDK, and those to EC2.
 func awsRequestsInSource(t *testing.T) []string {
 	t.Helper()
 	requests := findInSource(t, "backends/s3", `\bs3\.(\w+)Input\b`)
-	for _, method := range findInSource(t, "backends/s3", `\.send\(ctx, http\.Method(\w+)`) {
-		requests = append(requests, method+"Object")
-	}
 	return append(requests, findInSource(t, "backends/s3", `describeAll\(ctx, cfg, "(\w+)"`)...)
 }
 

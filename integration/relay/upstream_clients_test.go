@@ -44,7 +44,7 @@ var omittedLibrdkafkaTests = map[string]string{
 	"0041": "it is slow",
 	"0045": "it creates hundreds of partitions at once, and the other tests time out until the brokers have created the logs",
 	"0055": "it allows 24 ms for an ack, which is less than a write to the buckets takes",
-	"0077": "it is slow, and compacted topics have neither the backup nor the selector",
+	"0077": "it is slow",
 	"0081": "its DeleteRecords has a timeout of 0, which fails with three replicas on stock Kafka too",
 	"0098": "it is slow",
 	"0139": "it starts its own mock cluster",
@@ -228,7 +228,7 @@ func (c cluster) checkFeatureTraffic(t *testing.T) {
 	assert.Positive(t, fromFollowers, "the bytes from followers")
 }
 
-// uncompactedTopics returns the topics that can have a backup. The replicas of the others differ on stock Kafka too.
+// uncompactedTopics returns the topics whose replicas must be identical. Those of the others differ on stock Kafka too.
 func (c cluster) uncompactedTopics(t *testing.T) (names []string) {
 	topics, err := c.Admin().ListTopics(t.Context())
 	require.NoError(t, err)
