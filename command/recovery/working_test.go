@@ -241,7 +241,11 @@ func TestReplayRestoresTheSettings(t *testing.T) {
 		"a retention that ends in minutes": {settings: settingsWith("retention.ms", "7500000"), want: []string{"retention.ms", twoDays}},
 		"a wrong size":                     {settings: settingsWith("retention.ms", week, "retention.bytes", "1"), want: []string{"retention.ms", week, "retention.bytes", "73"}},
 		"a wrong policy":                   {settings: settingsWith("retention.ms", week, "cleanup.policy", "compact"), want: []string{"retention.ms", week, "cleanup.policy", "delete"}},
-		"a proven retention":               {settings: settingsWith("retention.ms", "7170000"), prepare: proven},
+		"a segment that is too small": {
+			settings: settingsWith("retention.ms", "7170000", "segment.bytes", "60"), prepare: proven,
+			want: []string{"retention.ms", "7170000", "segment.bytes", "512"}, text: "--add-config segment.bytes=60",
+		},
+		"a proven retention": {settings: settingsWith("retention.ms", "7170000"), prepare: proven},
 		"a proven retention, and an unread record": {
 			settings: settingsWith("retention.ms", "7170000"), want: []string{"retention.ms", twoDays},
 			prepare: func(s *replayScene) { proven(s); s.commit("lagging", 0, -1) },

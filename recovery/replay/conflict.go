@@ -12,11 +12,15 @@ import (
 
 const (
 	maxMessageBytesKey = "max.message.bytes"
+	segmentBytesKey    = "segment.bytes"
 	compressionKey     = "compression.type"
 	cleanupPolicyKey   = "cleanup.policy"
 	retentionMsKey     = "retention.ms"
 	retentionBytesKey  = "retention.bytes"
 )
+
+// batchSizeKeys are the settings that limit the size of a batch.
+var batchSizeKeys = []string{maxMessageBytesKey, segmentBytesKey}
 
 // minBatchLimit is the lowest limit for the size of a batch that the client accepts.
 const minBatchLimit = 512
@@ -53,10 +57,21 @@ func deletes(config map[string]string) bool {
 // maxGrowth is an upper bound for the bytes that a codec adds to a batch that does not compress.
 func maxGrowth(batchBytes int64) int64 { return batchBytes/64 + 128 }
 
+// acceptedBytes returns the size of the largest batch that a topic accepts.
+func acceptedBytes(config map[string]string) int64 {
+	accepted := int64(math.MaxInt32)
+	for _, key := range batchSizeKeys {
+		if limit := limitOf(config, key); limit != unlimited {
+			accepted = min(accepted, limit)
+		}
+	}
+	return accepted
+}
+
 // batchLimit returns the size of the largest batch that a replay sends to a topic.
 func batchLimit(config map[string]string, records stats) int64 {
 	const clientDefault = 1_000_012
-	accepted := limitOf(config, maxMessageBytesKey)
+	accepted := acceptedBytes(config)
 	if recompresses(config) {
 		accepted -= maxGrowth(accepted)
 	}
@@ -85,10 +100,12 @@ func findConflicts(config map[string]string, records stats, now time.Time) (conf
 	if config["message.timestamp.type"] == "LogAppendTime" {
 		add("message.timestamp.type", "CreateTime", "replace the timestamps")
 	}
-	if isBelow(maxMessageBytesKey, records.batchBytes()) {
-		add(maxMessageBytesKey, strconv.FormatInt(records.batchBytes(), 10), "reject the largest record")
+	for _, key := range batchSizeKeys {
+		if isBelow(key, records.batchBytes()) {
+			add(key, strconv.FormatInt(records.batchBytes(), 10), "reject the largest record")
+		}
 	}
-	if recompresses(config) && isBelow(maxMessageBytesKey, records.batchBytes()+maxGrowth(records.batchBytes())) {
+	if recompresses(config) && acceptedBytes(config) < records.batchBytes()+maxGrowth(records.batchBytes()) {
 		add(compressionKey, "producer", "make the largest record too large")
 	}
 	if hasRetention && isBelow(retentionBytesKey, records.bytes) {

@@ -23,6 +23,7 @@ func TestFindConflicts(t *testing.T) {
 		{"the Java producer's largest record", kgo.Record{Timestamp: now, Value: make([]byte, 1<<20-87)}, defaults, ""},
 		{"no timestamp", kgo.Record{Timestamp: time.UnixMilli(-1)}, defaults, ""},
 		{"large", kgo.Record{Timestamp: now, Value: make([]byte, 1<<20)}, defaults, "max.message.bytes"},
+		{"larger than a segment", kgo.Record{Timestamp: now, Value: make([]byte, 1<<20)}, map[string]string{"segment.bytes": "1048576"}, "segment.bytes"},
 		{"expired", kgo.Record{Timestamp: now.AddDate(0, 0, -8)}, defaults, "retention.ms"},
 		{"in microseconds", kgo.Record{Timestamp: time.UnixMilli(now.UnixMicro())}, defaults, "message.timestamp.after.max.ms"},
 		{"old", kgo.Record{Timestamp: now.Add(-time.Hour)}, map[string]string{"message.timestamp.before.max.ms": "1"}, "message.timestamp.before.max.ms"},
@@ -42,4 +43,12 @@ func TestFindConflicts(t *testing.T) {
 			require.Empty(t, findConflicts(map[string]string{tc.want: conflicts[0].Value}, records, now), "the remedy must work")
 		})
 	}
+}
+
+// Kafka 3 allows segments that are smaller than a client's default batch.
+func TestBatchesFitIntoASegment(t *testing.T) {
+	config := map[string]string{"max.message.bytes": "1048588", "segment.bytes": "100000"}
+	require.EqualValues(t, 100_000, batchLimit(config, stats{}))
+	config["compression.type"] = "gzip"
+	require.LessOrEqual(t, batchLimit(config, stats{})+maxGrowth(100_000), int64(100_000))
 }

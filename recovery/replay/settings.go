@@ -121,7 +121,7 @@ type Configuration struct {
 	Overrides map[string]string `json:"overrides"`
 	// Rejected names each stored setting that the topic does not get, with the reason.
 	Rejected []string `json:"rejected,omitempty"`
-	// Postponed has the settings in which the topic differs from the stored ones, because those would delete replayed records.
+	// Postponed has the settings in which the topic differs from the stored ones, because those would delete or reject replayed records.
 	// Later changes them to the stored ones.
 	Postponed []Conflict `json:"postponed,omitempty"`
 	Later     Changes    `json:"later,omitzero"`
@@ -232,7 +232,8 @@ func (t *Target) describeSettings() {
 }
 
 // findPostponed returns the wanted settings that would delete replayed records. The backup must not restore the accident. With a proven
-// retention, only the newest record and the groups' unread records count.
+// retention, only the newest record and the groups' unread records count. A segment.bytes that is too small is postponed too, because
+// Kafka also applies it to a new replica.
 func (t *Target) findPostponed(now time.Time) []Conflict {
 	needed, at := t.records(), now.Add(expiryMargin)
 	if t.Original.IsRetentionProven {
@@ -240,7 +241,8 @@ func (t *Target) findPostponed(now time.Time) []Conflict {
 	}
 	// A topic keeps the records without a key that it has. Its cleaner drops them, as the original's would have.
 	needed.needsHistory, needed.withoutKey = t.records().needsHistory, 0
+	needed.maxBytes = t.records().maxBytes
 	return slices.DeleteFunc(findConflicts(t.settings.with(t.settings.wanted), needed, at), func(c Conflict) bool {
-		return c.Key != retentionMsKey && c.Key != retentionBytesKey && c.Key != cleanupPolicyKey
+		return !slices.Contains([]string{retentionMsKey, retentionBytesKey, cleanupPolicyKey, segmentBytesKey}, c.Key)
 	})
 }
