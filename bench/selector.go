@@ -71,7 +71,8 @@ func (c *cluster) selectorCPU(t *trial) Row {
 	}
 	interleave(1, true, false, measure) // It warms up both paths.
 	enabled, disabled := interleave(3, true, false, measure)
-	row := compareMeasurements("clients.selector_cpu", "cores", enabled, disabled, func(w measurement) float64 { return w.brokerCPU.Seconds() / w.seconds })
+	brokerCores := func(w measurement) float64 { return w.brokerCPU.Seconds() / w.seconds }
+	row := compareMeasurements("clients.selector_cpu", "cores", enabled, disabled, brokerCores)
 	row.Note = "the leader, with 200 partitions and 30 records/s"
 	return row
 }

@@ -48,7 +48,7 @@ func Reports(ctx context.Context, client *kgo.Client) (map[int32]health.Report, 
 		if response.GetDenied() {
 			return nil, ErrDenied
 		}
-		reports[id] = ReportOf(response)
+		reports[id] = ReportOf(response.AgentResponse)
 	}
 	return reports, nil
 }
@@ -93,7 +93,7 @@ func PollAccounts(ctx context.Context, client *kgo.Client, brokers []int32) Acco
 		if offReason != "" {
 			poll.AccountingOff[id] = offReason
 		}
-		if offReason != "" || response.GetError() == errNoAgent.Error() {
+		if offReason != "" || errors.Is(response.err, errNoAgent) {
 			poll.WithoutAccount = append(poll.WithoutAccount, id)
 		} else if response.GetLedger() == nil {
 			poll.Errors[id] = response.GetError()
@@ -102,12 +102,17 @@ func PollAccounts(ctx context.Context, client *kgo.Client, brokers []int32) Acco
 	return poll
 }
 
-// queryAll queries the brokers concurrently, and returns a response for each broker id. If a query fails, its response
-// has only the Error field.
+// result is the outcome of a query. If err is set, the response has only its text, in the Error field.
+type result struct {
+	*walbridgev1.AgentResponse
+	err error
+}
+
+// queryAll queries the brokers concurrently, and returns a result for each broker id.
 func queryAll(
 	ctx context.Context, client *kgo.Client, brokers []int32, request *walbridgev1.AgentRequest,
-) map[int32]*walbridgev1.AgentResponse {
-	responses := map[int32]*walbridgev1.AgentResponse{}
+) map[int32]result {
+	responses := map[int32]result{}
 	var mu sync.Mutex
 	var queries sync.WaitGroup
 	for _, id := range brokers {
@@ -118,7 +123,7 @@ func queryAll(
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			responses[id] = response
+			responses[id] = result{AgentResponse: response, err: err}
 		})
 	}
 	queries.Wait()

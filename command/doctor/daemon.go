@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/client/daemonclient"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/fault"
@@ -41,11 +42,18 @@ func (ck *checker) checkDaemon(ctx context.Context) *walbridgev1.GetStatusRespon
 // checkFindings reports the faults and the warnings that status shows.
 func (ck *checker) checkFindings(status *walbridgev1.GetStatusResponse) {
 	for _, f := range fault.Find(status) {
-		ck.fail("status", f.Remedy, "%s: %s", f.Summary, f.Detail)
+		ck.addFault(backends.Problem, f, f.Summary+": "+f.Detail)
 	}
 	for _, warning := range fault.FindWarnings(status) {
-		ck.warn("status", warning.Remedy, "%s", warning.Detail)
+		ck.addFault(backends.Warning, warning, warning.Detail)
 	}
+}
+
+func (ck *checker) addFault(v backends.Verdict, f fault.Fault, detail string) {
+	if f.Code == fault.BucketUnusable {
+		ck.bucketFaults = append(ck.bucketFaults, len(ck.findings))
+	}
+	ck.add(v, "status", f.Remedy, detail)
 }
 
 // queryDaemon adds a finding about whether the daemon responds, and returns its status or nil.

@@ -14,7 +14,6 @@ import (
 	"github.com/walbridge/walbridge/client/daemonclient"
 	"github.com/walbridge/walbridge/internal/human"
 	"github.com/walbridge/walbridge/server/config"
-	"github.com/walbridge/walbridge/server/fault"
 )
 
 // Options configure [Run].
@@ -48,7 +47,9 @@ func Run(ctx context.Context, c *config.Config, opts Options) []backends.Finding
 	ck.progress("checking the buckets")
 	areUsable := ck.checkBuckets(ctx, status)
 	if !areUsable && status.GetWaitingFor() != "" { // That the daemon waits for its buckets is no further problem.
-		ck.findings = slices.DeleteFunc(ck.findings, func(f backends.Finding) bool { return f.Remedy == fault.BucketRemedy })
+		for _, i := range slices.Backward(ck.bucketFaults) {
+			ck.findings = slices.Delete(ck.findings, i, i+1)
+		}
 	}
 	return ck.findings
 }
@@ -72,6 +73,8 @@ type checker struct {
 	Options
 	config   *config.Config
 	findings []backends.Finding
+	// bucketFaults has the indexes of the findings with the code [fault.BucketUnusable], in ascending order.
+	bucketFaults []int
 }
 
 func (ck *checker) progress(stage string) {

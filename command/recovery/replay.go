@@ -119,7 +119,7 @@ func (r *replayRun) add(topic storedTopic, target *replay.Target) (*replayedTopi
 		}
 	}
 	r.report.warnOfDeleted(logs)
-	hasPin := func(l catalog.Log) bool { return l.Doubt != catalog.NoPin }
+	hasPin := func(l catalog.Log) bool { return l.HasPin }
 	if !slices.ContainsFunc(topic.Logs, hasPin) {
 		r.report.addWarning("%s may have had more than %s; if so, create the target topic first",
 			topic.Name, human.Count(len(topic.Logs), "partition"))

@@ -47,13 +47,20 @@ func (v *statusView) addHealth(r *walbridgev1.RelayStatus, wholeCluster bool) {
 	}
 	v.addBucketRoutes(h, wholeCluster)
 	v.addSelector(r.GetClients(), h.GetCrossAzPrice())
-	missing := maps.Clone(h.GetMissing()) // It loses the reasons that a problem has already given.
 	for _, p := range h.GetProblems() {
 		v.add("problem", "%s", health.DescribeProblem(p))
 		v.addRemedy(v.fields, p.GetCause())
-		maps.DeleteFunc(missing, func(_ int32, reason string) bool { return reason == p.GetCause().GetDetail() })
 	}
+	missing := maps.Clone(h.GetMissing())
+	maps.DeleteFunc(missing, func(broker int32, _ string) bool { return hasProblem(h, broker, health.NoDaemon) })
 	v.addMissing(missing)
+}
+
+// hasProblem reports whether a problem with a reason names a broker as a leader. A broker's own problems do so.
+func hasProblem(h *walbridgev1.RelayHealth, broker int32, reason health.Reason) bool {
+	return slices.ContainsFunc(h.GetProblems(), func(p *walbridgev1.RelayProblem) bool {
+		return health.Reason(p.GetCause().GetReason()) == reason && slices.Contains(p.GetLeaders(), broker)
+	})
 }
 
 // addMissing adds the brokers without a status. Brokers with the same reason share a line.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/walbridge/walbridge/internal/shell"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
+	"github.com/walbridge/walbridge/server/relay/health"
 )
 
 // bucketRouteNotice is the message about a route to the buckets that costs money, or may do so.
@@ -22,7 +23,8 @@ func (v *statusView) addBucketRoutes(h *walbridgev1.RelayHealth, wholeCluster bo
 	for _, broker := range slices.Sorted(maps.Keys(h.GetBucketRoutes())) {
 		route := h.GetBucketRoutes()[broker]
 		notice, hasNotice := describeBucketRoute(route)
-		if !hasNotice || isReportedAsProblem(h, route) {
+		isNAT := route.GetState() == walbridgev1.BucketRouteState_BUCKET_ROUTE_STATE_NAT
+		if !hasNotice || (isNAT && hasProblem(h, broker, health.NATRoute)) {
 			continue
 		}
 		if brokers[notice] == nil {
@@ -61,11 +63,4 @@ func describeBucketRoute(route *walbridgev1.BucketRoute) (bucketRouteNotice, boo
 		return bucketRouteNotice{}, false
 	}
 	return notice, true
-}
-
-// isReportedAsProblem reports whether the relay's problems already describe the route.
-func isReportedAsProblem(h *walbridgev1.RelayHealth, route *walbridgev1.BucketRoute) bool {
-	return slices.ContainsFunc(h.GetProblems(), func(problem *walbridgev1.RelayProblem) bool {
-		return problem.GetCause().GetDetail() == route.GetDetail()
-	})
 }

@@ -16,12 +16,22 @@ import (
 
 // Fault is one cause that makes a daemon unhealthy, or a warning.
 type Fault struct {
+	Code Code
 	// Summary names no topic and no bucket URL, because everyone who may describe the Kafka cluster can read it.
 	Summary string
 	// Detail has the cause or the consequence, for users of the daemon's socket.
 	Detail string
 	Remedy string
 }
+
+// Code identifies a kind of fault for programs. Only the kinds that a program distinguishes have one.
+type Code int
+
+const (
+	Other Code = iota
+	// BucketUnusable is the code of the faults and warnings that a failure of a bucket explains.
+	BucketUnusable
+)
 
 var noAgent = Fault{
 	Summary: "no agent is connected",
@@ -47,7 +57,7 @@ func Find(s *walbridgev1.GetStatusResponse) []Fault {
 	}
 	if IsSyncStalled(s.GetAgent().GetReport()) { // Clients are waiting, so this remedy precedes those of the causes.
 		detail := "uploads fail or do not run, so producers time out and consumers get no new records; see the broker's log"
-		faults = append(faults, Fault{"synchronous acks are stalled", detail, stallRemedy})
+		faults = append(faults, Fault{Summary: "synchronous acks are stalled", Detail: detail, Remedy: stallRemedy})
 	}
 	faults = append(faults, findInBuckets(s)...)
 	if UsesBackup(s) {
@@ -60,13 +70,13 @@ func Find(s *walbridgev1.GetStatusResponse) []Fault {
 func findInBuckets(s *walbridgev1.GetStatusResponse) []Fault {
 	if s.GetWaitingFor() != "" {
 		detail := "the daemon is waiting for " + human.ShortError(s.GetWaitingFor())
-		return []Fault{{"the daemon is not ready", detail, BucketRemedy}}
+		return []Fault{bucketFault("the daemon is not ready", detail)}
 	}
 	faults := findInZones(s)
 	if len(faults) == 0 && s.GetGc().GetHaltReason() != "" {
 		detail := "GC: " + human.ShortError(s.GetGc().GetHaltReason())
 		remedy := "stop any other daemon with this broker's id; after an outage of the buckets, GC resumes within a minute"
-		return []Fault{{"GC is halted", detail, remedy}}
+		return []Fault{{Summary: "GC is halted", Detail: detail, Remedy: remedy}}
 	}
 	return faults
 }
@@ -84,7 +94,7 @@ func findInAgent(s *walbridgev1.GetStatusResponse) []Fault {
 	agent := s.GetAgent()
 	if agent.GetIdentityMismatch() != "" {
 		remedy := "correct the daemon's configuration and restart it, or point the broker at its own daemon with rwsm.config.target"
-		return []Fault{{"the daemon's configuration does not match the broker", agent.GetIdentityMismatch(), remedy}}
+		return []Fault{{Summary: "the daemon's configuration does not match the broker", Detail: agent.GetIdentityMismatch(), Remedy: remedy}}
 	}
 	if !s.GetAgentConnected() {
 		return []Fault{noAgent}
@@ -92,7 +102,7 @@ func findInAgent(s *walbridgev1.GetStatusResponse) []Fault {
 	faults := FindInState(agent.GetState())
 	if feature.Of(agent.GetState()).IsRunning(feature.Relay) && !s.GetRelay().GetHasSession() {
 		remedy := "a starting broker connects within seconds; otherwise, search its log for: Fetches are direct"
-		faults = append(faults, Fault{"the relay is not connected", "replication to and from this broker is direct", remedy})
+		faults = append(faults, Fault{Summary: "the relay is not connected", Detail: "replication to and from this broker is direct", Remedy: remedy})
 	}
 	return faults
 }
@@ -139,12 +149,16 @@ func findInBackup(s *walbridgev1.GetStatusResponse) []Fault {
 	var faults []Fault
 	report := s.GetAgent().GetReport()
 	if !hasQuorum(s) {
-		faults = append(faults, Fault{"the backup has no quorum", "new records have no backup", "bring a quorum of buckets back"})
+		faults = append(faults, Fault{
+			Summary: "the backup has no quorum",
+			Detail:  "new records have no backup",
+			Remedy:  "bring a quorum of buckets back",
+		})
 	}
 
 	if s.GetArchiveError() != "" {
 		detail := "no record can be restored or replayed: " + human.ShortError(s.GetArchiveError())
-		faults = append(faults, Fault{"the archive is unavailable", detail, BucketRemedy})
+		faults = append(faults, bucketFault("the archive is unavailable", detail))
 	}
 
 	var ineligible []string
@@ -226,8 +240,11 @@ func earlierLag(report *walbridgev1.AgentReport) time.Duration {
 	return time.Duration(report.GetEarlierLagMs()) * time.Millisecond
 }
 
-// BucketRemedy is the remedy for a daemon that cannot use a bucket.
-const BucketRemedy = "check the bucket, the network and the daemon's credentials; the daemon retries by itself"
+// bucketFault returns the fault of a daemon that cannot use a bucket.
+func bucketFault(summary, detail string) Fault {
+	const remedy = "check the bucket, the network and the daemon's credentials; the daemon retries by itself"
+	return Fault{Code: BucketUnusable, Summary: summary, Detail: detail, Remedy: remedy}
+}
 
 // findInZones returns one fault for all failing buckets, with the error of the first, and one for all incomplete buckets.
 func findInZones(s *walbridgev1.GetStatusResponse) []Fault {
@@ -235,7 +252,7 @@ func findInZones(s *walbridgev1.GetStatusResponse) []Fault {
 	failing := zonesIn(s, walbridgev1.ZoneState_ZONE_STATE_FAILING, walbridgev1.ZoneState_ZONE_STATE_DOWN)
 	if len(failing) > 0 {
 		detail := failing[0].GetUrl() + ": " + human.ShortError(failing[0].GetLastError())
-		faults = append(faults, Fault{"unavailable bucket in " + zoneNames(failing), detail, BucketRemedy})
+		faults = append(faults, bucketFault("unavailable bucket in "+zoneNames(failing), detail))
 	}
 	incomplete := zonesIn(s, walbridgev1.ZoneState_ZONE_STATE_INCOMPLETE)
 	if len(incomplete) > 0 && UsesBackup(s) {

@@ -32,7 +32,7 @@ func settingWarnings(state *walbridgev1.AgentState) []Fault {
 		property := selection.GetProperty()
 		if !feature.Of(state).IsEnabled(selection.GetFeature()) {
 			summary := property + " has no effect, because the " + feature.Title(selection.GetFeature()) + " is off"
-			warnings = append(warnings, Fault{summary, summary, "enable the feature, or delete the setting"})
+			warnings = append(warnings, Fault{Summary: summary, Detail: summary, Remedy: "enable the feature, or delete the setting"})
 			continue
 		}
 		if len(selection.GetUnmatchedPatterns()) > 0 {
@@ -132,7 +132,7 @@ func checkWarnings(check *walbridgev1.BackupCheckStatus) []Fault {
 	}
 	if check.GetError() != "" {
 		const summary = "the last check of the backup failed"
-		warnings = append(warnings, Fault{summary, summary + ": " + human.ShortError(check.GetError()), BucketRemedy})
+		warnings = append(warnings, bucketFault(summary, summary+": "+human.ShortError(check.GetError())))
 	}
 	return warnings
 }

@@ -25,6 +25,8 @@ type Log struct {
 	// WholeFrom is the offset from which the backup must have every record, or 0. Earlier ones were only in tiered storage when the
 	// backup began.
 	WholeFrom int64
+	// HasPin reports whether the buckets have a pin of the partition.
+	HasPin bool
 	// Committed is the high watermark in the pin, or 0.
 	Committed int64
 	// EvidenceTime is when the leader reported the pin, or zero. The loss of later records can go unnoticed.
@@ -90,7 +92,7 @@ func (c *Catalog) Log(p Partition) Log { return c.choose(p, c.isReadable) }
 
 // logOf returns the log that the sections with a topic ID give for a partition, with the evidence of a pin, which may be nil.
 func (c *Catalog) logOf(p Partition, storedID TopicID, pin *framev1.Pin) Log {
-	l := Log{Partition: p, copyID: storedID, firstExpected: c.erased.before[partitionKey{p.TopicID, p.ID}]}
+	l := Log{Partition: p, HasPin: pin != nil, copyID: storedID, firstExpected: c.erased.before[partitionKey{p.TopicID, p.ID}]}
 	if index := c.partitions[l.StoredAs()]; index != nil {
 		l.Sections = index.sections()
 		l.Log = storedlog.Build(l.Sections)

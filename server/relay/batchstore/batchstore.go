@@ -96,15 +96,15 @@ type Writer struct {
 
 // New returns a Writer. Writes succeed only while Run is running.
 func New(opts Options) (*Writer, error) {
-	s := &Writer{opts: opts}
+	w := &Writer{opts: opts}
 	for _, target := range opts.Zones {
-		z, err := newZone(target, &s.opts)
+		z, err := newZone(target, &w.opts)
 		if err != nil {
 			return nil, fmt.Errorf("zone %s: %w", target.Name, err)
 		}
-		s.zones = append(s.zones, z)
+		w.zones = append(w.zones, z)
 	}
-	return s, nil
+	return w, nil
 }
 
 // Run writes frames and probes buckets until ctx is done. It returns when all writes have ended.
