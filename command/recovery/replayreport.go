@@ -213,15 +213,13 @@ func (r *replayRun) alterCommand(topic string, changes replay.Changes) string {
 
 // configList returns the argument of --add-config.
 func configList(settings map[string]string) string {
-	var entries []string
-	for _, key := range slices.Sorted(maps.Keys(settings)) {
-		value := settings[key]
+	bracketed := maps.Clone(settings)
+	for key, value := range settings {
 		if strings.Contains(value, ",") {
-			value = "[" + value + "]"
+			bracketed[key] = "[" + value + "]"
 		}
-		entries = append(entries, key+"="+value)
 	}
-	return shell.Word(strings.Join(entries, ","))
+	return shell.Word(strings.Join(assignments(bracketed), ","))
 }
 
 // resetCommand returns the command that gives a group its new offsets. Kafka's tool cannot read them from a pipe.

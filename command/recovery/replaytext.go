@@ -90,14 +90,18 @@ func (r *Report) writeReplays(w io.Writer) error {
 }
 
 func formatSettings(settings map[string]string) string {
-	var entries []string
+	if len(settings) == 0 {
+		return "-"
+	}
+	return strings.Join(assignments(settings), ", ")
+}
+
+// assignments returns key=value for each setting, sorted by key.
+func assignments(settings map[string]string) (entries []string) {
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
 		entries = append(entries, key+"="+settings[key])
 	}
-	if len(entries) == 0 {
-		return "-"
-	}
-	return strings.Join(entries, ", ")
+	return entries
 }
 
 // writeGroups writes the table of the groups, and then the notes.
