@@ -46,6 +46,10 @@ linters:
             - {pkg: text/template, desc: cmd has only flags and wiring; render in command or report}
             - {pkg: html/template, desc: cmd has only flags and wiring; render in command or report}
             - {pkg: google.golang.org/protobuf/encoding, desc: cmd has only flags and wiring; render in command or report}
+            - {pkg: github.com/walbridge/walbridge/report/ledger, desc: cmd has only flags and wiring; measure in command}
+            - {pkg: github.com/walbridge/walbridge/report/exporter, desc: cmd has only flags and wiring; measure in command}
+            - {pkg: net/http, desc: cmd has only flags and wiring; serve in command}
+            - {pkg: golang.org/x/sync, desc: cmd has only flags and wiring; a workflow belongs in command}
         flags:
           list-mode: lax
           files: ["${base-path}/{client,command,internal,recovery,report,server}/**"]

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 
@@ -45,19 +44,4 @@ func (f *cloudFlag) Set(text string) error {
 		}
 	}
 	return nil
-}
-
-// prices returns the cluster's price list. It has neither a name nor prices if the racks match no list.
-func (f *cloudFlag) prices(c cluster.Cluster) cost.Cloud {
-	lists := cost.ListPrices()
-	detected, _ := lists.Detect(c.Zones())
-	name := cmp.Or(f.priceList, detected.Name)
-	if name == "" && (len(c.Zones()) == 0 || c.ManagedBy != "") {
-		name = "aws"
-	}
-	cloud, err := lists.Cloud(name)
-	if err != nil {
-		return cost.Cloud{Prices: map[cost.Class]cost.Prices{cost.Zonal: {}, cost.Regional: {}}}
-	}
-	return cloud
 }

@@ -8,9 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/command/daemonconfig"
 	"github.com/walbridge/walbridge/command/doctor"
-	"github.com/walbridge/walbridge/internal/console"
 )
 
 type doctorOptions struct {
@@ -57,43 +56,17 @@ Exit codes: 0 no problems (warnings are allowed), 1 problems found, 2 invalid co
 }
 
 func (o *doctorOptions) run(ctx context.Context, stdout, stderr io.Writer) error {
-	c, err := loadConfig(o.config.path)
+	command := doctor.Command{JSON: o.output == "json", IsVerbose: o.verbose, Stdout: stdout, Stderr: stderr}
+	c, err := daemonconfig.Load(o.config.path)
 	if err != nil {
-		finding := backends.Finding{
-			Verdict: backends.Problem,
-			Check:   "configuration",
-			Detail:  err.Error(),
-			Remedy:  "correct the file; see walbridge config reference",
-		}
-		printErr := o.print(stdout, []backends.Finding{finding})
-		return errors.Join(usageErrorf("%s is not valid", o.config.path), printErr)
+		return command.ReportInvalidConfig(o.config.path, err)
 	}
-	if err := o.config.apply(c); err != nil {
+	if err = o.config.apply(c); err != nil {
 		return err
 	}
-
-	setStage, stopProgress := console.ShowStages(stderr)
-	o.Progress = setStage
-	findings := doctor.Run(ctx, c, o.Options)
-	stopProgress()
-
-	if err := o.print(stdout, findings); err != nil {
-		return err
-	}
-	switch {
-	case doctor.CountProblems(findings) == 0:
-		return nil
-	case o.output == "json": // The JSON output has no summary.
-		return errors.New(doctor.Summarize(findings))
-	default:
+	err = command.Run(ctx, c, o.Options)
+	if errors.Is(err, doctor.ErrProblems) {
 		return errReported
 	}
-}
-
-// print writes the findings.
-func (o *doctorOptions) print(w io.Writer, findings []backends.Finding) error {
-	if o.output == "json" {
-		return console.PrintJSON(w, findings)
-	}
-	return doctor.WriteText(w, findings, o.verbose)
+	return err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/walbridge/walbridge/backends/registry"
 	"github.com/walbridge/walbridge/command/recovery"
 	"github.com/walbridge/walbridge/internal/console"
+	"github.com/walbridge/walbridge/internal/usage"
 )
 
 type eraseOptions struct {
@@ -54,7 +55,7 @@ It also fails if a bucket keeps deleted objects, or if another cluster's backup 
 
 func (o *eraseOptions) run(ctx context.Context, stdout, stderr io.Writer) error {
 	if o.Topic == "" || o.kafka.bootstrap == "" {
-		return usageErrorf("--topic and --bootstrap-server are required")
+		return usage.Errorf("--topic and --bootstrap-server are required")
 	}
 	job, err := o.backup.newJob(ctx, stderr)
 	if err != nil {

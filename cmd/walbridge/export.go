@@ -6,7 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/walbridge/walbridge/command/daemonconfig"
 	"github.com/walbridge/walbridge/command/recovery"
+	"github.com/walbridge/walbridge/internal/usage"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 	"github.com/walbridge/walbridge/server/config"
 )
@@ -32,10 +34,10 @@ Exit code 3 means that records are or may be missing; the output lists them.`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.Topic == "" || o.Dir == "" {
-				return usageErrorf("--topic and --dir are required")
+				return usage.Errorf("--topic and --dir are required")
 			}
 			if o.EndOffset < max(o.StartOffset, 0) {
-				return usageErrorf("--end-offset %d is before --start-offset %d", o.EndOffset, max(o.StartOffset, 0))
+				return usage.Errorf("--end-offset %d is before --start-offset %d", o.EndOffset, max(o.StartOffset, 0))
 			}
 			o.EndOffset = min(o.EndOffset, storedlog.MaxOffset)
 			job, err := backup.newJob(cmd.Context(), cmd.ErrOrStderr())
@@ -80,13 +82,13 @@ func (f *backupFlags) addFlags(cmd *cobra.Command) {
 
 // newJob never takes the cluster id from a running daemon, which may serve the cluster that replaces the lost one.
 func (f *backupFlags) newJob(ctx context.Context, stderr io.Writer) (recovery.Job, error) {
-	c, err := loadConfig(f.configPath)
+	c, err := daemonconfig.Load(f.configPath)
 	if err != nil {
 		return recovery.Job{}, err
 	}
 	if f.clusterID != "" {
 		if err := config.CheckClusterID(f.clusterID); err != nil {
-			return recovery.Job{}, usageErrorf("--cluster-id: %w", err)
+			return recovery.Job{}, usage.Errorf("--cluster-id: %w", err)
 		}
 		c.ClusterID = f.clusterID
 	}

@@ -20,7 +20,9 @@ import (
 
 	"github.com/walbridge/walbridge/client/daemonclient"
 	"github.com/walbridge/walbridge/client/kafkaclient"
+	"github.com/walbridge/walbridge/command/daemonconfig"
 	"github.com/walbridge/walbridge/internal/console"
+	"github.com/walbridge/walbridge/internal/usage"
 	"github.com/walbridge/walbridge/report/plan"
 )
 
@@ -57,7 +59,7 @@ func checkRepeatedFlags(root *cobra.Command, args []string) (repeatErr error) {
 	isSet := map[string]bool{}
 	_ = cmd.Flags().ParseAll(flagArgs, func(flag *pflag.Flag, _ string) error {
 		if isSet[flag.Name] && !slices.Contains(listTypes, flag.Value.Type()) {
-			repeatErr = usageErrorf("--%s may be given only once", flag.Name)
+			repeatErr = usage.Errorf("--%s may be given only once", flag.Name)
 		}
 		isSet[flag.Name] = true
 		return nil
@@ -84,7 +86,7 @@ func (f *daemonFlags) addFlags(cmd *cobra.Command) {
 // the default socket then applies.
 func (f *daemonFlags) dial() (*grpc.ClientConn, error) {
 	if f.target == "" {
-		c, err := loadConfig(f.configPath)
+		c, err := daemonconfig.Load(f.configPath)
 		switch {
 		case err == nil:
 			f.target = daemonclient.Target(c.Listen)
@@ -96,7 +98,7 @@ func (f *daemonFlags) dial() (*grpc.ClientConn, error) {
 	}
 	conn, err := f.target.Dial()
 	if err != nil {
-		return nil, exitError{exitUsage, err}
+		return nil, usage.Wrap(err)
 	}
 	return conn, nil
 }
@@ -117,13 +119,13 @@ func (k *kafkaFlags) addFlags(cmd *cobra.Command) {
 
 func (k *kafkaFlags) validate() error {
 	if k.properties != "" && k.bootstrap == "" {
-		return usageErrorf("--command-config requires --bootstrap-server")
+		return usage.Errorf("--command-config requires --bootstrap-server")
 	}
 	for server := range strings.SplitSeq(k.bootstrap, ",") {
 		_, portText, splitErr := net.SplitHostPort(strings.TrimSpace(server))
 		hasPort := splitErr == nil // newClient reports a server without a port.
 		if hasPort && !isValidPort(portText) {
-			return usageErrorf("bootstrap server %q: must be host:port, with a port from 1 to 65535", server)
+			return usage.Errorf("bootstrap server %q: must be host:port, with a port from 1 to 65535", server)
 		}
 	}
 	return nil
@@ -145,7 +147,7 @@ func (k *kafkaFlags) newClient() (*kgo.Client, error) { return k.newClientWarnin
 func (k *kafkaFlags) newClientWarning(warnf func(format string, args ...any)) (*kgo.Client, error) {
 	client, err := kafkaclient.New(k.bootstrap, k.properties, kafkaclient.WarnIfUnreachable(warnf))
 	if err != nil {
-		return nil, exitError{exitUsage, err}
+		return nil, usage.Wrap(err)
 	}
 	return client, nil
 }

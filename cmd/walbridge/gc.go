@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/walbridge/walbridge/command/backupgc"
+	"github.com/walbridge/walbridge/internal/usage"
 )
 
 type gcOptions struct {
@@ -28,7 +29,7 @@ To remove a topic's deleted records sooner, run walbridge backup erase.`,
 		Args:    exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !o.dryRun { // A script must not take the listing for an erasure.
-				return usageErrorf("backup gc requires --dry-run, and erases nothing; to erase a topic's deleted records, run walbridge backup erase")
+				return usage.Errorf("backup gc requires --dry-run, and erases nothing; to erase a topic's deleted records, run walbridge backup erase")
 			}
 			ctx := cmd.Context()
 			if o.timeout.Duration > 0 {

@@ -10,11 +10,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/walbridge/walbridge/command/backupgc"
+	"github.com/walbridge/walbridge/command/daemonconfig"
 )
 
 func TestGC(t *testing.T) {
 	config, zones, name := zonesWithObject(t)
-	c, err := loadConfig(config)
+	c, err := daemonconfig.Load(config)
 	require.NoError(t, err)
 	startDaemon(t, c.Listen, func(ctx context.Context) error {
 		root := rootCommand()

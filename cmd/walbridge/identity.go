@@ -3,6 +3,8 @@ package main
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/walbridge/walbridge/command/daemonconfig"
+	"github.com/walbridge/walbridge/internal/usage"
 	"github.com/walbridge/walbridge/server/config"
 )
 
@@ -27,10 +29,10 @@ func (f *configFlags) apply(c *config.Config) error {
 		return nil
 	}
 	if err := config.CheckClusterID(f.clusterID); err != nil {
-		return usageErrorf("--cluster-id: %w", err)
+		return usage.Errorf("--cluster-id: %w", err)
 	}
 	if c.ClusterID != "" && c.ClusterID != f.clusterID {
-		return usageErrorf("--cluster-id: cluster id %s differs from the configured %s", f.clusterID, c.ClusterID)
+		return usage.Errorf("--cluster-id: cluster id %s differs from the configured %s", f.clusterID, c.ClusterID)
 	}
 	c.ClusterID = f.clusterID
 	return nil
@@ -38,7 +40,7 @@ func (f *configFlags) apply(c *config.Config) error {
 
 // load returns the configuration, with the cluster id from the file or the flag, if they have one.
 func (f *configFlags) load() (*config.Config, error) {
-	c, err := loadConfig(f.path)
+	c, err := daemonconfig.Load(f.path)
 	if err != nil {
 		return nil, err
 	}

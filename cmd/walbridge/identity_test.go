@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/walbridge/walbridge/command/daemonconfig"
 	"github.com/walbridge/walbridge/server/daemon"
 )
 
@@ -24,7 +25,7 @@ func TestOfflineIdentity(t *testing.T) {
 	run(exitFailed, "zone a: works", "doctor", "--verbose")
 	expect(t, exitUsage, "differs from the configured cluster", "doctor", "--config", explicit, "--cluster-id", "other")
 
-	c, err := loadConfig(explicit)
+	c, err := daemonconfig.Load(explicit)
 	require.NoError(t, err)
 	startDaemon(t, c.Listen, func(ctx context.Context) error {
 		return daemon.Main(ctx, c, daemonEnvironment(explicit))

@@ -14,8 +14,9 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
-	// Fall back to Mozilla's root CAs in container images without a system trust store.
 	_ "golang.org/x/crypto/x509roots/fallback"
+
+	"github.com/walbridge/walbridge/internal/usage"
 )
 
 // Exit codes are a stable interface. The systemd unit and the agent depend on them.
@@ -36,11 +37,6 @@ func (e exitError) Unwrap() error { return e.error }
 
 // errReported makes a command exit with exitFailed and no message, because its output already describes the failure.
 var errReported = errors.New("failed")
-
-// usageErrorf returns an error about invalid arguments or an invalid configuration.
-func usageErrorf(format string, args ...any) error {
-	return exitError{exitUsage, fmt.Errorf(format, args...)}
-}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -91,7 +87,7 @@ missing data.`,
 		if cmd.HasSubCommands() && cmd.Flags().NArg() > 0 {
 			return unknownCommandError(cmd, cmd.Flags().Arg(0))
 		}
-		return exitError{exitUsage, err}
+		return usage.Wrap(err)
 	})
 	useShortFlagUsages(root)
 	addGroup(root, "Run the relay and the backup:", serveCommand(), statusCommand(), doctorCommand(), backupCommand(), trialCommand(),
@@ -138,6 +134,9 @@ func exitCode(err error) int {
 	if exit, hasCode := errors.AsType[exitError](err); hasCode {
 		return exit.code
 	}
+	if usage.IsError(err) {
+		return exitUsage
+	}
 	return exitFailed
 }
 
@@ -146,7 +145,7 @@ func exactArgs(n int) cobra.PositionalArgs {
 	check := cobra.ExactArgs(n)
 	return func(c *cobra.Command, args []string) error {
 		if err := check(c, args); err != nil {
-			return usageErrorf("%w\nUsage: %s", err, c.UseLine())
+			return usage.Errorf("%w\nUsage: %s", err, c.UseLine())
 		}
 		return nil
 	}
@@ -168,9 +167,9 @@ func unknownCommandError(cmd *cobra.Command, name string) error {
 	for _, parent := range cmd.Commands() {
 		for _, nested := range parent.Commands() {
 			if nested.Name() == name {
-				return usageErrorf("unknown command %q; did you mean %s?", name, nested.CommandPath())
+				return usage.Errorf("unknown command %q; did you mean %s?", name, nested.CommandPath())
 			}
 		}
 	}
-	return usageErrorf("unknown command %q; see %s --help", name, cmd.CommandPath())
+	return usage.Errorf("unknown command %q; see %s --help", name, cmd.CommandPath())
 }

@@ -1,14 +1,9 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"net"
-	"net/http"
-	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/spf13/cobra"
 )
 
@@ -30,32 +25,3 @@ func (f *listenFlag) Set(text string) error {
 
 func (f *listenFlag) String() string { return string(*f) }
 func (f *listenFlag) Type() string   { return "string" }
-
-func metricsHandler(collector prometheus.Collector) http.Handler {
-	registry := prometheus.NewRegistry()
-	registry.MustRegister(collector)
-	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4})
-}
-
-func newMetricsMux(metrics http.Handler) *http.ServeMux {
-	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", metrics)
-	mux.HandleFunc("GET /livez", func(http.ResponseWriter, *http.Request) {})
-	return mux
-}
-
-// serveHTTP returns when ctx is done, or if the listener fails.
-func serveHTTP(ctx context.Context, listener net.Listener, handler http.Handler) error {
-	server := &http.Server{
-		Handler:           handler,
-		ReadHeaderTimeout: 10 * time.Second,
-		WriteTimeout:      time.Minute,
-		IdleTimeout:       5 * time.Minute,
-	}
-	stopWatching := context.AfterFunc(ctx, func() { _ = server.Close() })
-	defer stopWatching()
-	if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
-		return err
-	}
-	return nil
-}

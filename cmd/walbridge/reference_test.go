@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 
+	"github.com/walbridge/walbridge/command/daemonconfig"
 	"github.com/walbridge/walbridge/command/zonesync"
 	"github.com/walbridge/walbridge/report/exporter"
 	"github.com/walbridge/walbridge/server/config"
@@ -89,7 +90,7 @@ func commandReference(cmd *cobra.Command, shared *pflag.FlagSet) string {
 // metricsReference lists all metrics that a daemon registers, including those without samples.
 func metricsReference(t *testing.T) string {
 	path, _, _ := zonesWithObject(t)
-	c, err := loadConfig(path)
+	c, err := daemonconfig.Load(path)
 	require.NoError(t, err)
 	env := daemonEnvironment(path)
 	t.Run("start and stop", func(t *testing.T) { // Some components register their metrics asynchronously.

@@ -13,6 +13,7 @@ import (
 	"github.com/walbridge/walbridge/command/recovery"
 	"github.com/walbridge/walbridge/internal/console"
 	"github.com/walbridge/walbridge/internal/shell"
+	"github.com/walbridge/walbridge/internal/usage"
 	"github.com/walbridge/walbridge/recovery/replay"
 )
 
@@ -101,15 +102,15 @@ func (o *replayOptions) check() error {
 	isNarrowed := o.ToTopic != "" || o.Partition >= 0
 	switch {
 	case (o.Topic == "" && !o.AllTopics) || o.kafka.bootstrap == "":
-		return usageErrorf("--bootstrap-server and either --topic or --all-topics are required; walbridge backup list prints the topics")
+		return usage.Errorf("--bootstrap-server and either --topic or --all-topics are required; walbridge backup list prints the topics")
 	case o.AllTopics && (isNarrowed || o.Topic != "" || o.TopicID != "" || len(o.LeaderEpochs) > 0 || len(o.ReplacedIDs) > 0):
-		return usageErrorf("--all-topics excludes --topic, --topic-id, --to-topic, --partition, --leader-epoch and --replace-topic-id")
+		return usage.Errorf("--all-topics excludes --topic, --topic-id, --to-topic, --partition, --leader-epoch and --replace-topic-id")
 	case len(o.ReplacedIDs) > 0 && (isNarrowed || !o.since.IsZero() || !o.until.IsZero()):
-		return usageErrorf("--replace-topic-id excludes --to-topic, --partition, --since and --until, because they would leave out records")
+		return usage.Errorf("--replace-topic-id excludes --to-topic, --partition, --since and --until, because they would leave out records")
 	case len(slices.Compact(slices.Sorted(slices.Values(o.ReplacedIDs)))) < len(o.ReplacedIDs):
-		return usageErrorf("--replace-topic-id names a topic twice")
+		return usage.Errorf("--replace-topic-id names a topic twice")
 	case !o.until.IsZero() && !o.until.After(o.since.Time):
-		return usageErrorf("--until %v is not after --since %v", &o.until, &o.since)
+		return usage.Errorf("--until %v is not after --since %v", &o.until, &o.since)
 	}
 	return nil
 }

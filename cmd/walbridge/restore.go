@@ -14,6 +14,7 @@ import (
 	"github.com/walbridge/walbridge/command/daemonconfig"
 	"github.com/walbridge/walbridge/command/recovery"
 	"github.com/walbridge/walbridge/internal/console"
+	"github.com/walbridge/walbridge/internal/usage"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/write/incarnation"
 )
@@ -71,7 +72,7 @@ broker of the cluster; without one, use walbridge backup replay.`,
 func suggestReplay(cmd *cobra.Command, err error) error {
 	unknown, ok := errors.AsType[*pflag.NotExistError](err)
 	if ok && unknown.GetSpecifiedName() == "topic" {
-		return usageErrorf("restore rebuilds a broker's disk, and has no --topic. To get a topic back, use %s", recovery.ReplayCommand)
+		return usage.Errorf("restore rebuilds a broker's disk, and has no --topic. To get a topic back, use %s", recovery.ReplayCommand)
 	}
 	return cmd.Root().FlagErrorFunc()(cmd, err)
 }
@@ -95,7 +96,7 @@ func (o *restoreOptions) broker() (recovery.ServerProperties, error) {
 func (o *restoreOptions) run(ctx context.Context, stdout, stderr io.Writer) error {
 	broker, err := o.broker()
 	if err != nil {
-		return exitError{exitUsage, err}
+		return usage.Wrap(err)
 	}
 	report, err := recovery.CheckFormatted(broker.LogDirs)
 	if err != nil {
@@ -113,7 +114,7 @@ func (o *restoreOptions) run(ctx context.Context, stdout, stderr io.Writer) erro
 		broker.NodeID = c.BrokerID
 	}
 	if broker.NodeID < 0 {
-		return usageErrorf("the node id is unknown: pass --broker")
+		return usage.Errorf("the node id is unknown: pass --broker")
 	}
 	c.LocalZone = cmp.Or(c.LocalZone, c.ZoneOf(broker.Rack))
 	client, err := o.kafka.newClient()
@@ -144,9 +145,7 @@ func newRecoveryJob(ctx context.Context, c *config.Config, stderr io.Writer) rec
 // the job failed before it wrote anything. dataLoss is the message for a report that is not OK.
 func finishRecovery(w io.Writer, output outputFormat, r *recovery.Report, err error, dataLoss string) error {
 	switch {
-	case errors.As(err, new(recovery.UsageError)):
-		return exitError{exitUsage, err}
-	case r == nil:
+	case r == nil || usage.IsError(err):
 		return err
 	case err == nil && !r.OK && !r.Accepted:
 		err = exitError{exitCorrupt, errors.New(dataLoss)}

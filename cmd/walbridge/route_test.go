@@ -17,6 +17,7 @@ import (
 	"github.com/walbridge/walbridge/backends/s3/ec2test"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/client/daemonclient"
+	"github.com/walbridge/walbridge/command/daemonconfig"
 	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/internal/feature"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
@@ -55,7 +56,7 @@ func (h *awsHost) start(t *testing.T, query, setting string) {
 	path := writeFile(t, fmt.Sprintf(`{cluster_id: cluster, broker_id: 1, listen: %q, log: {level: error},
 zones: [{name: a, url: "s3://%s?region=us-east-1%s"}], relay: {latency_target: 500ms, %s}}`,
 		h.target, h.s3.Bucket(), query, setting))
-	c, err := loadConfig(path)
+	c, err := daemonconfig.Load(path)
 	require.NoError(t, err)
 	env := daemonEnvironment(path)
 	h.metrics = env.Registry

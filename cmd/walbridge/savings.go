@@ -1,11 +1,7 @@
 package main
 
 import (
-	"cmp"
-	"context"
-	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -14,9 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/walbridge/walbridge/command/savings"
-	"github.com/walbridge/walbridge/report/cluster"
-	"github.com/walbridge/walbridge/report/plan"
-	"github.com/walbridge/walbridge/report/plan/relaycost"
+	"github.com/walbridge/walbridge/internal/usage"
 	"github.com/walbridge/walbridge/report/render"
 	"github.com/walbridge/walbridge/server/cost"
 	"github.com/walbridge/walbridge/server/cost/costmodel"
@@ -29,18 +23,36 @@ const (
 	maxFetchers = 128
 )
 
+// sourceFlags are the flags that savings and exporter share.
+type sourceFlags struct {
+	kafka      kafkaFlags
+	subnets    subnetsFlag
+	cloud      cloudFlag
+	pricesPath string
+}
+
+func (f *sourceFlags) addFlags(cmd *cobra.Command) {
+	f.kafka.addFlags(cmd)
+	f.subnets.addFlag(cmd)
+	f.cloud.addFlag(cmd)
+	cmd.Flags().StringVar(&f.pricesPath, "prices", "", "YAML file with price overrides")
+}
+
+func (f *sourceFlags) source() savings.Source {
+	return savings.Source{
+		Bootstrap:  f.kafka.bootstrap,
+		Connect:    f.kafka.connect,
+		Subnets:    f.subnets.Lookup,
+		PriceList:  f.cloud.priceList,
+		Platform:   f.cloud.platform,
+		PricesPath: f.pricesPath,
+	}
+}
+
 type savingsOptions struct {
-	kafka    kafkaFlags
-	subnets  subnetsFlag
-	duration time.Duration
-	cloud    cloudFlag
-	// from, prices and latencies are the paths of optional files.
-	from        string
-	prices      string
-	latencies   string
+	savings.Options
+	sourceFlags
 	bucketClass string
-	output      string
-	assumed     cluster.Assumptions
 }
 
 func savingsCommand() *cobra.Command {
@@ -71,43 +83,41 @@ those of the relay's buckets. They apply to zonal buckets, unless you pass --buc
 			if err := o.validate(cmd); err != nil {
 				return err
 			}
-			return o.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
+			o.Source, o.Tools, o.BucketClass = o.source(), o.kafka.toolOptions(), cost.Class(o.bucketClass)
+			return savings.Run(cmd.Context(), o.Options, cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
 	flags := cmd.Flags()
-	o.kafka.addFlags(cmd)
-	o.subnets.addFlag(cmd)
-	flags.DurationVar(&o.duration, "for", 10*time.Minute, "how long to measure")
-	o.cloud.addFlag(cmd)
-	flags.StringVar(&o.prices, "prices", "", "YAML file with price overrides")
+	o.addFlags(cmd)
+	flags.DurationVar(&o.Duration, "for", 10*time.Minute, "how long to measure")
 	flags.StringVar(&o.bucketClass, "bucket-class", "", "buckets to recommend for the relay: zonal or regional (default: either)")
-	flags.StringVar(&o.latencies, "latencies", "", "output of walbridge trial --output json, with the latencies of your buckets")
-	flags.IntVar(&o.assumed.BatchSize, "batch-size", 0, fmt.Sprintf(
+	flags.StringVar(&o.LatenciesPath, "latencies", "", "output of walbridge trial --output json, with the latencies of your buckets")
+	flags.IntVar(&o.Assumed.BatchSize, "batch-size", 0, fmt.Sprintf(
 		"mean size of a record batch after compression, in bytes (default: from the agents, or %d)", costmodel.DefaultBatchSize))
-	flags.IntVar(&o.assumed.Fetchers, "replica-fetchers", 0, "the brokers' num.replica.fetchers (default: from the agents, or 1)")
-	flags.StringVar(&o.from, "from", "", "JSON output of an earlier run, to render instead of measuring")
-	flags.StringVar(&o.output, "output", "text", "output format: text, json, csv or html")
+	flags.IntVar(&o.Assumed.Fetchers, "replica-fetchers", 0, "the brokers' num.replica.fetchers (default: from the agents, or 1)")
+	flags.StringVar(&o.From, "from", "", "JSON output of an earlier run, to render instead of measuring")
+	flags.StringVar(&o.Format, "output", "text", "output format: text, json, csv or html")
 	return cmd
 }
 
 func (o *savingsOptions) validate(cmd *cobra.Command) error {
-	o.output, o.bucketClass = strings.ToLower(o.output), strings.ToLower(o.bucketClass)
+	o.Format, o.bucketClass = strings.ToLower(o.Format), strings.ToLower(o.bucketClass)
 	isSet := cmd.Flags().Changed
 	switch {
-	case render.Formats[o.output] == nil:
-		return usageErrorf("--output %q: must be text, json, csv or html", o.output)
-	case o.from != "":
+	case render.Formats[o.Format] == nil:
+		return usage.Errorf("--output %q: must be text, json, csv or html", o.Format)
+	case o.From != "":
 		return rejectMeasuringFlags(cmd)
 	case o.kafka.bootstrap == "":
-		return usageErrorf("--bootstrap-server is required, or --from with a saved report")
+		return usage.Errorf("--bootstrap-server is required, or --from with a saved report")
 	case !slices.Contains([]cost.Class{"", cost.Zonal, cost.Regional}, cost.Class(o.bucketClass)):
-		return usageErrorf("--bucket-class %q: must be zonal or regional", o.bucketClass)
-	case isSet("batch-size") && o.assumed.BatchSize < minBatchSize:
-		return usageErrorf("--batch-size %d: must be %d bytes or more", o.assumed.BatchSize, minBatchSize)
-	case isSet("replica-fetchers") && (o.assumed.Fetchers < 1 || o.assumed.Fetchers > maxFetchers):
-		return usageErrorf("--replica-fetchers %d: must be 1 to %d", o.assumed.Fetchers, maxFetchers)
-	case o.duration < time.Second:
-		return usageErrorf("--for %v: must be 1s or more", o.duration)
+		return usage.Errorf("--bucket-class %q: must be zonal or regional", o.bucketClass)
+	case isSet("batch-size") && o.Assumed.BatchSize < minBatchSize:
+		return usage.Errorf("--batch-size %d: must be %d bytes or more", o.Assumed.BatchSize, minBatchSize)
+	case isSet("replica-fetchers") && (o.Assumed.Fetchers < 1 || o.Assumed.Fetchers > maxFetchers):
+		return usage.Errorf("--replica-fetchers %d: must be 1 to %d", o.Assumed.Fetchers, maxFetchers)
+	case o.Duration < time.Second:
+		return usage.Errorf("--for %v: must be 1s or more", o.Duration)
 	}
 	return nil
 }
@@ -116,89 +126,8 @@ func (o *savingsOptions) validate(cmd *cobra.Command) error {
 func rejectMeasuringFlags(cmd *cobra.Command) (err error) {
 	cmd.Flags().Visit(func(flag *pflag.Flag) {
 		if flag.Name != "from" && flag.Name != "output" {
-			err = usageErrorf("--%s applies only to a new measurement; --from accepts only --output", flag.Name)
+			err = usage.Errorf("--%s applies only to a new measurement; --from accepts only --output", flag.Name)
 		}
 	})
 	return err
-}
-
-func (o *savingsOptions) run(ctx context.Context, stdout, stderr io.Writer) error {
-	if o.from != "" {
-		report, err := render.Load(o.from)
-		if err != nil {
-			return usageErrorf("--from: %w", err)
-		}
-		return o.print(report, stdout, stderr)
-	}
-	report, measureErr := o.buildReport(ctx, stderr)
-	if report == nil {
-		return measureErr
-	}
-	return errors.Join(o.print(report, stdout, stderr), measureErr, report.Err())
-}
-
-func (o *savingsOptions) print(report *plan.Report, stdout, stderr io.Writer) error {
-	if o.output != "text" { // The summary comes first, so that it does not interrupt the page in a container's log.
-		if err := render.Summary(stderr, report); err != nil {
-			return err
-		}
-	}
-	return render.Formats[o.output](stdout, report)
-}
-
-// buildReport measures the cluster. It returns both a report and an error if a failure ended the measurement early.
-func (o *savingsOptions) buildReport(ctx context.Context, stderr io.Writer) (*plan.Report, error) {
-	var latencies relaycost.Latencies
-	if o.latencies != "" {
-		if err := latencies.Load(o.latencies); err != nil {
-			return nil, usageErrorf("--latencies: %w", err)
-		}
-	}
-	overrides, err := readPrices(o.prices)
-	if err != nil {
-		return nil, err
-	}
-	kafka, err := o.kafka.connect(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer kafka.Close()
-	described, err := cluster.Describe(ctx, kafka)
-	if err != nil {
-		return nil, fmt.Errorf("cluster at %s: %w", o.kafka.bootstrap, err)
-	}
-	described.Platform = cmp.Or(o.cloud.platform, described.Platform)
-
-	measurement := savings.Start(ctx, kafka, described, o.subnets.Lookup)
-	if err := o.subnets.check(described); err != nil {
-		return nil, err
-	}
-	cloud := o.cloud.prices(described)
-	cloud.Name = cmp.Or(cloud.Name, o.prices)
-	plan.OverridePrices(cloud, cmp.Or(cost.Class(o.bucketClass), cost.Zonal), overrides)
-	if plan.NoBillReason(described, cloud) != "" {
-		return plan.NewUnmeasuredReport(described, cloud, time.Now()), nil
-	}
-	if err := plan.CompletePrices(cloud, described); err != nil {
-		return nil, exitError{exitUsage, err}
-	}
-	return measurement.Report(ctx, o.duration, stderr, plan.Input{
-		Cloud:       cloud,
-		Latencies:   &latencies,
-		BucketClass: cost.Class(o.bucketClass),
-		Assumed:     o.assumed,
-		Tools:       o.kafka.toolOptions(),
-	})
-}
-
-// readPrices returns the overrides in the file of --prices, which is optional. Its errors are usage errors.
-func readPrices(path string) (cost.Prices, error) {
-	overrides := cost.Prices{}
-	if path == "" {
-		return overrides, nil
-	}
-	if err := overrides.Replace(path); err != nil {
-		return nil, usageErrorf("--prices: %w", err)
-	}
-	return overrides, nil
 }

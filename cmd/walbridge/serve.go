@@ -13,6 +13,8 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/registry"
+	"github.com/walbridge/walbridge/command/daemonconfig"
+	"github.com/walbridge/walbridge/internal/usage"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/daemon"
 )
@@ -37,9 +39,9 @@ Exit codes: 0 graceful shutdown, 1 failure or a new broker.rack (restart it), 2 
 		Args:    exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if hostOS != "linux" {
-				return usageErrorf("the daemon requires Linux, and this is %s; run it on the broker's host", hostOS)
+				return usage.Errorf("the daemon requires Linux, and this is %s; run it on the broker's host", hostOS)
 			}
-			c, err := loadConfig(path)
+			c, err := daemonconfig.Load(path)
 			if err != nil {
 				return err
 			}
@@ -53,7 +55,7 @@ Exit codes: 0 graceful shutdown, 1 failure or a new broker.rack (restart it), 2 
 			}
 			err = daemon.Main(ctx, c, env)
 			if errors.Is(err, daemon.ErrConfig) {
-				return exitError{exitUsage, err}
+				return usage.Wrap(err)
 			}
 			return err
 		},
@@ -65,7 +67,7 @@ Exit codes: 0 graceful shutdown, 1 failure or a new broker.rack (restart it), 2 
 func daemonEnvironment(configPath string) daemon.Environment {
 	return daemon.Environment{
 		Version: buildVersion(), Registry: prometheus.NewRegistry(),
-		OpenBucket: registry.OpenLazy, LoadPrices: loadPrices,
+		OpenBucket: registry.OpenLazy, LoadPrices: daemonconfig.Prices,
 		LookupProxy: func(ctx context.Context, bucketURL string) string {
 			location, _ := registry.Parse(bucketURL) // validated by config.Load
 			return location.Proxy(ctx)
@@ -74,7 +76,7 @@ func daemonEnvironment(configPath string) daemon.Environment {
 			location, _ := registry.Parse(bucketURL) // The URL was validated by config.Load.
 			return location.RouteCheck()
 		},
-		ReloadConfig: func() (*config.Config, error) { return loadConfig(configPath) },
+		ReloadConfig: func() (*config.Config, error) { return daemonconfig.Load(configPath) },
 	}
 }
 

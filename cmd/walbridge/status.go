@@ -11,6 +11,7 @@ import (
 
 	"github.com/walbridge/walbridge/client/daemonclient"
 	"github.com/walbridge/walbridge/command/status"
+	"github.com/walbridge/walbridge/internal/usage"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
@@ -41,7 +42,7 @@ Exit code 1 means that the relay or the backup has a problem, or that no daemon 
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.cluster != (o.kafka.bootstrap != "") {
-				return usageErrorf("--cluster and --bootstrap-server must be used together")
+				return usage.Errorf("--cluster and --bootstrap-server must be used together")
 			}
 			return o.run(cmd.Context(), cmd.OutOrStdout())
 		},

@@ -8,7 +8,6 @@ import (
 
 	"github.com/walbridge/walbridge/client/subnets"
 	"github.com/walbridge/walbridge/internal/inputfile"
-	"github.com/walbridge/walbridge/report/cluster"
 )
 
 // subnetsFlag is the flag --subnets. It implements pflag.Value.
@@ -37,12 +36,4 @@ func (f *subnetsFlag) Set(text string) (err error) {
 	}
 	f.Lookup, err = subnets.Parse(text)
 	return err
-}
-
-// check returns a usage error if the subnets' zones do not match those of the brokers.
-func (f *subnetsFlag) check(c cluster.Cluster) error {
-	if err := f.CheckZones(c.Zones()); err != nil {
-		return usageErrorf("--subnets: %w", err)
-	}
-	return nil
 }

@@ -4,19 +4,14 @@ import (
 	"context"
 	"io"
 	"net"
-	"net/http"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/walbridge/walbridge/client/subnets"
 	"github.com/walbridge/walbridge/command/zonesync"
+	"github.com/walbridge/walbridge/internal/usage"
 )
-
-// syncInterval is the time between two syncs.
-const syncInterval = 30 * time.Second
 
 type syncZonesOptions struct {
 	kafka      kafkaFlags
@@ -47,7 +42,7 @@ age. /metrics has the time of the last successful sync. --output sets the format
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.kafka.bootstrap == "" {
-				return usageErrorf("--bootstrap-server is required")
+				return usage.Errorf("--bootstrap-server is required")
 			}
 			return o.run(cmd.Context(), cmd.ErrOrStderr())
 		},
@@ -65,7 +60,7 @@ age. /metrics has the time of the last successful sync. --output sets the format
 func (o *syncZonesOptions) run(ctx context.Context, stderr io.Writer) error {
 	kubernetes, err := zonesync.NewKubernetes(zonesync.ServiceAccountDir, o.selector)
 	if err != nil {
-		return exitError{exitUsage, err}
+		return usage.Wrap(err)
 	}
 	kafka, err := o.kafka.newClient()
 	if err != nil {
@@ -82,18 +77,5 @@ func (o *syncZonesOptions) run(ctx context.Context, stderr io.Writer) error {
 		Sources:   subnets.Sources{Fixed: o.fixed.Lookup, UseZoneIDs: o.useZoneIDs},
 		Log:       o.output.newLogger(stderr),
 	}
-	mux := newMetricsMux(metricsHandler(syncer))
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		if err := syncer.Err(); err != nil {
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-		}
-	})
-
-	group, ctx := errgroup.WithContext(ctx)
-	group.Go(func() error { return serveHTTP(ctx, listener, mux) })
-	group.Go(func() error {
-		syncer.Run(ctx, syncInterval)
-		return nil
-	})
-	return group.Wait()
+	return syncer.Serve(ctx, listener)
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os/signal"
@@ -13,12 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/command/daemonconfig"
-	"github.com/walbridge/walbridge/command/doctor"
 	"github.com/walbridge/walbridge/command/trial"
-	"github.com/walbridge/walbridge/internal/console"
-	"github.com/walbridge/walbridge/internal/human"
+	"github.com/walbridge/walbridge/internal/usage"
 	"github.com/walbridge/walbridge/server/config"
 )
 
@@ -63,7 +59,7 @@ Exit codes: 0 the trial completed, 1 it failed, was interrupted or left objects,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(o.bucketURLs) > 0 && cmd.Flags().Changed("config") {
-				return usageErrorf("use either --bucket or --config, not both")
+				return usage.Errorf("use either --bucket or --config, not both")
 			}
 			if err := o.validate(cmd); err != nil {
 				return err
@@ -96,13 +92,13 @@ func (o *trialOptions) validate(cmd *cobra.Command) error {
 	isDelete := cmd.Flags().Changed("delete")
 	switch {
 	case !isValidRate:
-		return usageErrorf("--rate %v: must be %v to %v MB/s", o.rate, minTrialRate, maxTrialRate)
+		return usage.Errorf("--rate %v: must be %v to %v MB/s", o.rate, minTrialRate, maxTrialRate)
 	case !isValidCost:
-		return usageErrorf("--max-cost %v: must be 0 or more dollars", o.maxCost)
+		return usage.Errorf("--max-cost %v: must be 0 or more dollars", o.maxCost)
 	case o.duration < minTrialDuration || o.duration > maxTrialDuration:
-		return usageErrorf("--for %v: must be 1s to 24h", o.duration)
+		return usage.Errorf("--for %v: must be 1s to 24h", o.duration)
 	case isDelete && !trial.IsTrialDir(o.deleteDir):
-		return usageErrorf("--delete %q: must be the directory of a trial, which is %s and 26 letters or digits",
+		return usage.Errorf("--delete %q: must be the directory of a trial, which is %s and 26 letters or digits",
 			o.deleteDir, trial.DirPrefix)
 	}
 	return nil
@@ -111,7 +107,7 @@ func (o *trialOptions) validate(cmd *cobra.Command) error {
 // loadConfig returns the daemon's configuration, or a default one with the buckets of --bucket.
 func (o *trialOptions) loadConfig() (*config.Config, error) {
 	if len(o.bucketURLs) == 0 {
-		c, err := loadConfig(o.configPath)
+		c, err := daemonconfig.Load(o.configPath)
 		if err != nil {
 			return nil, fmt.Errorf("%w\nTo run a trial without a configuration file, use --bucket URL", err)
 		}
@@ -119,7 +115,7 @@ func (o *trialOptions) loadConfig() (*config.Config, error) {
 	}
 	c, err := daemonconfig.ForBuckets(o.bucketURLs)
 	if err != nil {
-		return nil, exitError{exitUsage, err}
+		return nil, usage.Wrap(err)
 	}
 	return c, nil
 }
@@ -129,36 +125,15 @@ func (o *trialOptions) run(ctx context.Context, stdout, stderr io.Writer) error 
 	if err != nil {
 		return err
 	}
+	command := trial.Command{JSON: o.output == "json", Stdout: stdout, Stderr: stderr}
 	if o.deleteDir != "" {
-		return o.deleteObjects(ctx, c, stdout, stderr)
+		return command.Delete(ctx, c.Zones, o.deleteDir)
 	}
 	t, err := o.newTrial(c)
 	if err != nil {
 		return err
 	}
-	if t.EstimatedCost() > o.maxCost {
-		return usageErrorf("the estimated cost of $%.2f exceeds --max-cost %v; raise --max-cost, or lower --rate or --for",
-			t.EstimatedCost(), o.maxCost)
-	}
-	if _, err := fmt.Fprintf(stderr, "%sIf this process is killed, %s\n", t.Plan(), deleteRemedy(t.Dir())); err != nil {
-		return err
-	}
-
-	setStage, stopProgress := console.ShowStages(stderr)
-	report, runErr := t.Run(ctx, trial.Observer{
-		OnStage: setStage,
-		OnFinding: func(f backends.Finding) {
-			if f.Verdict >= backends.Warning {
-				console.PrintAboveProgress(stderr, doctor.FormatFinding(f))
-			}
-		},
-	})
-	stopProgress()
-
-	if report.ObjectsRemain {
-		runErr = fmt.Errorf("%w\nThe objects are billed until you delete them: %s", runErr, deleteRemedy(t.Dir()))
-	}
-	return errors.Join(runErr, o.print(report, stdout, stderr))
+	return command.Run(ctx, t, o.maxCost)
 }
 
 func (o *trialOptions) newTrial(c *config.Config) (*trial.Trial, error) {
@@ -167,9 +142,9 @@ func (o *trialOptions) newTrial(c *config.Config) (*trial.Trial, error) {
 		names = append(names, z.Name)
 	}
 	if o.zone != "" && !slices.Contains(names, o.zone) {
-		return nil, usageErrorf("--zone %q: must be one of %s", o.zone, strings.Join(names, ", "))
+		return nil, usage.Errorf("--zone %q: must be one of %s", o.zone, strings.Join(names, ", "))
 	}
-	storage, err := loadPrices(c)
+	storage, err := daemonconfig.Prices(c)
 	if err != nil {
 		return nil, err
 	}
@@ -182,34 +157,4 @@ func (o *trialOptions) newTrial(c *config.Config) (*trial.Trial, error) {
 		IgnoreRoute: o.ignoreRoute,
 		Version:     buildVersion(),
 	}), nil
-}
-
-func deleteRemedy(dir string) string {
-	return "repeat this command with --delete " + dir
-}
-
-// print writes the report. With JSON output, a terminal also gets the text, because a trial takes too long to repeat.
-func (o *trialOptions) print(report *trial.Report, stdout, stderr io.Writer) error {
-	if o.output != "json" {
-		return report.WriteText(stdout)
-	}
-	if err := console.PrintJSON(stdout, report); err != nil {
-		return err
-	}
-	if console.IsTerminal(stderr) && !console.IsTerminal(stdout) {
-		return report.WriteText(stderr)
-	}
-	return nil
-}
-
-// deleteObjects implements --delete.
-func (o *trialOptions) deleteObjects(ctx context.Context, c *config.Config, stdout, stderr io.Writer) error {
-	stopProgress := console.ShowProgress(stderr, func() string { return "deleting the objects in " + o.deleteDir })
-	deleted, err := trial.Delete(ctx, c.Zones, o.deleteDir)
-	stopProgress()
-	if o.output == "json" {
-		return errors.Join(err, console.PrintJSON(stdout, map[string]any{"ok": err == nil, "deleted_objects": deleted}))
-	}
-	_, printErr := fmt.Fprintf(stdout, "Deleted %s in %s.\n", human.Count(deleted, "object"), o.deleteDir)
-	return errors.Join(err, printErr)
 }

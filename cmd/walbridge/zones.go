@@ -10,6 +10,7 @@ import (
 
 	"github.com/walbridge/walbridge/client/subnets"
 	"github.com/walbridge/walbridge/internal/console"
+	"github.com/walbridge/walbridge/internal/usage"
 )
 
 type zonesOptions struct {
@@ -59,7 +60,7 @@ func (o *zonesOptions) run(cmd *cobra.Command) error {
 	if o.nodesPath != "" {
 		o.Nodes, err = o.readNodes(cmd.InOrStdin())
 		if err != nil {
-			return usageErrorf("--nodes %s: %w; pass the output of kubectl get nodes -o json", o.nodesPath, err)
+			return usage.Errorf("--nodes %s: %w; pass the output of kubectl get nodes -o json", o.nodesPath, err)
 		}
 	}
 	setStage, stopProgress := console.ShowStages(cmd.ErrOrStderr())
@@ -81,11 +82,11 @@ func (o *zonesOptions) run(cmd *cobra.Command) error {
 
 func (o *zonesOptions) validate() error {
 	if len(o.VPCIDs) == 0 && o.nodesPath == "" {
-		return usageErrorf("--vpc or --nodes is required")
+		return usage.Errorf("--vpc or --nodes is required")
 	}
 	for _, vpcID := range o.VPCIDs {
 		if !strings.HasPrefix(vpcID, "vpc-") {
-			return usageErrorf("--vpc %q: must be a VPC's ID, such as vpc-0123456789abcdef0", vpcID)
+			return usage.Errorf("--vpc %q: must be a VPC's ID, such as vpc-0123456789abcdef0", vpcID)
 		}
 	}
 	return nil

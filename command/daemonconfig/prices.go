@@ -7,6 +7,7 @@ import (
 	"maps"
 
 	"github.com/walbridge/walbridge/backends/registry"
+	"github.com/walbridge/walbridge/internal/usage"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/cost"
 )
@@ -15,7 +16,7 @@ import (
 //
 // The class is regional if any bucket is regional. The prices are the list prices of the buckets' cloud, with the
 // overrides in relay.prices. If the buckets are in clouds or regions with different price lists, only the overrides
-// apply. On error, Prices still returns the class and the list prices.
+// apply. On error, Prices still returns the class and the list prices. Its errors are usage errors.
 func Prices(c *config.Config) (cost.Storage, error) {
 	storage := cost.Storage{Class: cost.Zonal, Prices: cost.Prices{}}
 	priceLists := cost.ListPrices()
@@ -48,7 +49,10 @@ func Prices(c *config.Config) (cost.Storage, error) {
 			storage.Prices = overridden
 		}
 	}
-	return storage, errors.Join(errs...)
+	if err := errors.Join(errs...); err != nil {
+		return storage, usage.Wrap(err)
+	}
+	return storage, nil
 }
 
 // findCloud returns the price list for a bucket, or the zero Cloud if no list applies.

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/walbridge/walbridge/internal/usage"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/recovery/replay/replaytest"
 	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
@@ -275,7 +276,7 @@ func TestSinceIsRefusedForATable(t *testing.T) {
 	s.putCopy(1, "a=1 b=1")
 	s.Since = minute(1)
 	_, _, err := s.replay()
-	require.ErrorAs(t, err, new(UsageError))
+	require.True(t, usage.IsError(err), "%v", err)
 	require.Empty(t, s.targetValues())
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 
+	"github.com/walbridge/walbridge/internal/usage"
 	"github.com/walbridge/walbridge/recovery/restore"
 )
 
@@ -26,7 +27,7 @@ func (j Job) Export(ctx context.Context, o ExportOptions) (*Report, error) {
 		return nil, err
 	}
 	if logDir != "" {
-		return nil, usageErrorf("%s is a broker's log directory, where exported files can make Kafka lose records: "+
+		return nil, usage.Errorf("%s is a broker's log directory, where exported files can make Kafka lose records: "+
 			"choose a --dir outside it, or use walbridge backup replay", logDir)
 	}
 	found, err := j.findTopics(ctx, o.Selection)
@@ -50,7 +51,7 @@ func (j Job) Export(ctx context.Context, o ExportOptions) (*Report, error) {
 	for _, stored := range selected {
 		l := restore.Log{Log: stored, Dir: o.Dir}
 		if l.Exists() {
-			return nil, usageErrorf("%s exists: remove it, or choose another --dir", l.Path())
+			return nil, usage.Errorf("%s exists: remove it, or choose another --dir", l.Path())
 		}
 		if o.StartOffset >= 0 {
 			l.Offsets.First = o.StartOffset

@@ -154,11 +154,6 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// UsageError is an error that requires different arguments.
-type UsageError struct{ error }
-
-func usageErrorf(format string, args ...any) error { return UsageError{fmt.Errorf(format, args...)} }
-
 // inCluster returns a copy of the job that reads the backup of another cluster.
 func (j Job) inCluster(id string) Job {
 	j.Config = new(*j.Config)

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/walbridge/walbridge/internal/human"
+	"github.com/walbridge/walbridge/internal/usage"
 	"github.com/walbridge/walbridge/recovery/replay"
 	"github.com/walbridge/walbridge/recovery/restore"
 	"github.com/walbridge/walbridge/server/backup/catalog"
@@ -62,7 +63,7 @@ func (j Job) Replay(ctx context.Context, o ReplayOptions) (*Report, error) {
 
 func refusalAsUsage(err error) error {
 	if errors.As(err, new(replay.Refusal)) {
-		return UsageError{err}
+		return usage.Wrap(err)
 	}
 	return err
 }
@@ -101,7 +102,7 @@ func (r *replayRun) add(topic storedTopic, target *replay.Target) (*replayedTopi
 		return nil, err
 	}
 	if !o.Since.IsZero() && replay.IsCompacted(topic.Settings) && slices.ContainsFunc(logs, func(l catalog.Log) bool { return l.IsCopy() }) {
-		return nil, usageErrorf("--since would return only a part of the table in the compacted topic %s: replay that topic without it", topic.Name)
+		return nil, usage.Errorf("--since would return only a part of the table in the compacted topic %s: replay that topic without it", topic.Name)
 	}
 	original := replay.Original{
 		Partitions:        int32(len(topic.Logs)),

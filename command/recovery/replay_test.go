@@ -23,6 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/internal/usage"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/recovery/replay"
 	"github.com/walbridge/walbridge/recovery/replay/replaytest"
@@ -830,7 +831,7 @@ func TestReplayRefuses(t *testing.T) {
 			before := s.targetValues()
 			_, _, err := s.replay()
 			require.ErrorContains(t, err, want)
-			require.ErrorAs(t, err, new(UsageError))
+			require.True(t, usage.IsError(err), "%v", err)
 			require.Equal(t, before, s.targetValues())
 		})
 	}

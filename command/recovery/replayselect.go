@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/walbridge/walbridge/internal/human"
+	"github.com/walbridge/walbridge/internal/usage"
 	"github.com/walbridge/walbridge/recovery/inventory"
 	"github.com/walbridge/walbridge/recovery/replay"
 	"github.com/walbridge/walbridge/server/backup/catalog"
@@ -43,7 +44,7 @@ func (r *replayRun) selectTopic(ctx context.Context) error {
 		return isTarget(t) || slices.Contains(o.ReplacedIDs, t.ID.String())
 	})
 	if hasTargetBackup && (len(candidates.topics) == 0 || o.TopicID == target.ID.String()) {
-		return usageErrorf("topic %s still exists: choose a new topic with --to-topic", o.Topic)
+		return usage.Errorf("topic %s still exists: choose a new topic with --to-topic", o.Topic)
 	}
 	topic, err := candidates.choose(o.Selection)
 	if err != nil {
@@ -62,7 +63,7 @@ func (r *replayRun) selectTopic(ctx context.Context) error {
 func (r *replayRun) appendReplaced(ctx context.Context, t *replayedTopic, found *foundTopics) (err error) {
 	ids := r.options.ReplacedIDs
 	if i := slices.Index(ids, t.target.ID.String()); i >= 0 && i < len(ids)-1 {
-		return usageErrorf("--replace-topic-id: %s is the newest topic, so it must come last", ids[i])
+		return usage.Errorf("--replace-topic-id: %s is the newest topic, so it must come last", ids[i])
 	}
 	t.target.Replaces = slices.Contains(ids, t.target.ID.String())
 	if id := r.Config.ClusterID; id != "" && id != r.cluster.ID {
@@ -165,7 +166,7 @@ func (f *foundTopics) chooseCluster(targetID string) (*storedCluster, error) {
 	case 1:
 		return clusters[0], nil
 	}
-	return nil, usageErrorf("the buckets have the backups of %d clusters; choose one with --cluster-id:\n%s", len(clusters), f.choices())
+	return nil, usage.Errorf("the buckets have the backups of %d clusters; choose one with --cluster-id:\n%s", len(clusters), f.choices())
 }
 
 // addOneOf adds the topic that last had a name. If all of several were deleted, the operator must choose.

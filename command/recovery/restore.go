@@ -12,6 +12,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends/quorum"
 	"github.com/walbridge/walbridge/internal/human"
+	"github.com/walbridge/walbridge/internal/usage"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/recovery/restore"
 	"github.com/walbridge/walbridge/server/backup/catalog"
@@ -101,7 +102,7 @@ func (r restoration) runWithoutCluster(ctx context.Context) (*Report, error) {
 		return skippedReport("no cluster responds, and the buckets have no backup of broker %d that its disks lack", r.broker.ID), nil
 	}
 	if err := r.broker.Check(); err != nil && hasBackup {
-		return nil, UsageError{err}
+		return nil, usage.Wrap(err)
 	}
 	report, err := r.run(ctx)
 	if bucketErr != nil && errors.Is(err, errNoCluster) {
@@ -302,7 +303,7 @@ func (r restoration) write(ctx context.Context, store catalog.Store, found evide
 	hasWork := len(logs) > 0 || len(report.Losses) > 0 || r.broker.IsUnfinished()
 	switch {
 	case hasWork && dirErr != nil:
-		return nil, UsageError{dirErr}
+		return nil, usage.Wrap(dirErr)
 	case !hasWork && (dirErr != nil || !found.cluster.hasReplicaOn(r.broker.ID)):
 		// kafka-storage.sh formats a new broker. It also accepts the directories that a restore rejects.
 		report.Skipped = fmt.Sprintf("broker %d has lost no partition that needs its backup", r.broker.ID)
@@ -394,7 +395,7 @@ func (r restoration) checkOptions(cluster *clusterState) error {
 		clusterID := meta["cluster.id"]
 		nodeID := cmp.Or(meta["node.id"], meta["broker.id"]) // Clusters that were migrated from ZooKeeper have broker.id.
 		if clusterID != cluster.id || nodeID != fmt.Sprint(r.broker.ID) {
-			return usageErrorf("%s belongs to broker %s of cluster %s, but the flags describe broker %d of cluster %s",
+			return usage.Errorf("%s belongs to broker %s of cluster %s, but the flags describe broker %d of cluster %s",
 				dir, nodeID, clusterID, r.broker.ID, cluster.id)
 		}
 	}
@@ -402,7 +403,7 @@ func (r restoration) checkOptions(cluster *clusterState) error {
 		return fmt.Errorf("broker %d is the only running broker. %s", r.broker.ID, noClusterRemedy)
 	}
 	if cluster.isOnlyBootstrapServer(r.broker.ID, r.BootstrapServers) {
-		return usageErrorf("--bootstrap-server names only broker %d, which is down during its restore: add other brokers", r.broker.ID)
+		return usage.Errorf("--bootstrap-server names only broker %d, which is down during its restore: add other brokers", r.broker.ID)
 	}
 	return nil
 }

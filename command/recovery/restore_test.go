@@ -18,6 +18,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/faulty"
+	"github.com/walbridge/walbridge/internal/usage"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/recovery/restore"
 	"github.com/walbridge/walbridge/server/backup/catalog"
@@ -687,7 +688,7 @@ func TestRestoreNeedsAnEmptyDirectory(t *testing.T) {
 	s.AcceptDataLoss = true
 	require.NoError(t, os.Mkdir(filepath.Join(s.dir, "orders-0"), 0o755))
 	_, err := s.job.Restore(t.Context(), s.RestoreOptions)
-	require.ErrorAs(t, err, new(UsageError))
+	require.True(t, usage.IsError(err), "%v", err)
 	require.False(t, s.isFormatted())
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/walbridge/walbridge/internal/human"
+	"github.com/walbridge/walbridge/internal/usage"
 	"github.com/walbridge/walbridge/recovery/inventory"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 )
@@ -160,11 +161,11 @@ func (f *foundTopics) choose(s Selection) (storedTopic, error) {
 	choices := f.choices()
 	switch {
 	case len(matching) == 0:
-		return storedTopic{}, usageErrorf("no data found for topic %s with ID %s; choose another --topic-id:\n%s", s.Topic, s.TopicID, choices)
+		return storedTopic{}, usage.Errorf("no data found for topic %s with ID %s; choose another --topic-id:\n%s", s.Topic, s.TopicID, choices)
 	case s.TopicID != "":
-		return storedTopic{}, usageErrorf("%d clusters had this topic; choose one with --cluster-id:\n%s", len(matching), choices)
+		return storedTopic{}, usage.Errorf("%d clusters had this topic; choose one with --cluster-id:\n%s", len(matching), choices)
 	}
-	return storedTopic{}, usageErrorf("%d topics had the name %s; choose one with --topic-id:\n%s", len(matching), s.Topic, choices)
+	return storedTopic{}, usage.Errorf("%d topics had the name %s; choose one with --topic-id:\n%s", len(matching), s.Topic, choices)
 }
 
 // choices returns the table of the topics.
@@ -185,7 +186,7 @@ func (t storedTopic) hadRecords() bool {
 // selectLogs returns the logs of the selected partitions.
 func (t storedTopic) selectLogs(s Selection) ([]catalog.Log, error) {
 	if int(s.Partition) >= len(t.Logs) {
-		return nil, usageErrorf("no data found for partition %d of topic %s, which had %s",
+		return nil, usage.Errorf("no data found for partition %d of topic %s, which had %s",
 			s.Partition, s.Topic, human.Count(len(t.Logs), "partition"))
 	}
 	logs := t.Logs
@@ -194,7 +195,7 @@ func (t storedTopic) selectLogs(s Selection) ([]catalog.Log, error) {
 	}
 	for name, epoch := range s.LeaderEpochs {
 		if !slices.ContainsFunc(logs, func(l catalog.Log) bool { return l.String() == name && len(l.Sections) > 0 }) {
-			return nil, usageErrorf("--leader-epoch: no selected partition %s has data of epoch %d or earlier", name, epoch)
+			return nil, usage.Errorf("--leader-epoch: no selected partition %s has data of epoch %d or earlier", name, epoch)
 		}
 	}
 	return logs, nil

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/walbridge/walbridge/internal/usage"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/recovery/replay/replaytest"
 	"github.com/walbridge/walbridge/server/backup/catalog"
@@ -478,7 +479,7 @@ func TestReplaceARecreatedTopic(t *testing.T) {
 		s.storeValues(pin, backedUp...)
 
 		_, _, err := s.replay()
-		require.ErrorAs(t, err, new(UsageError))
+		require.True(t, usage.IsError(err), "%v", err)
 		flags := regexp.MustCompile(`--topic-id=(\S+) --replace-topic-id=(\S+)$`).FindStringSubmatch(err.Error())
 		require.Equal(t, []string{catalog.TopicID(catalogtest.TopicID).String(), catalog.TopicID(id).String()}, flags[1:])
 		s.TopicID, s.ReplacedIDs = flags[1], flags[2:]

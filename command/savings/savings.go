@@ -1,80 +1,104 @@
-// Package savings measures a cluster for the report of `walbridge savings`.
+// Package savings implements `walbridge savings` and `walbridge exporter`, which measure a cluster's cross-AZ bill.
 package savings
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
-	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/walbridge/walbridge/client/agentclient"
-	"github.com/walbridge/walbridge/client/subnets"
-	"github.com/walbridge/walbridge/internal/console"
+	"github.com/walbridge/walbridge/internal/usage"
 	"github.com/walbridge/walbridge/report/cluster"
-	"github.com/walbridge/walbridge/report/ledger"
 	"github.com/walbridge/walbridge/report/plan"
+	"github.com/walbridge/walbridge/report/plan/relaycost"
+	"github.com/walbridge/walbridge/report/render"
+	"github.com/walbridge/walbridge/server/cost"
 )
 
-// Measurement collects the growth of a cluster's logs, and the traffic that its agents count.
-type Measurement struct {
-	kafka   *kgo.Client
-	cluster cluster.Cluster
-	subnets subnets.Lookup
-	agents  ledger.Measurement
+// Options configure [Run].
+type Options struct {
+	Source
+	// Format is a key of [render.Formats].
+	Format string
+	// From is the path of a saved report. If it is set, only Format applies too.
+	From     string
+	Duration time.Duration
+	// LatenciesPath is the path of an optional report of walbridge trial.
+	LatenciesPath string
+	// BucketClass is empty if both classes may be recommended.
+	BucketClass cost.Class
+	Assumed     cluster.Assumptions
+	Tools       plan.ToolOptions
 }
 
-// Start polls the agents for the first time. They may translate the cluster's racks, so call it before the cloud is detected.
-func Start(ctx context.Context, kafka *kgo.Client, described cluster.Cluster, zones subnets.Lookup) *Measurement {
-	m := &Measurement{kafka: kafka, cluster: described, subnets: zones, agents: ledger.Measurement{AccountingOff: map[int32]string{}}}
-	m.pollAgents(ctx, cluster.Activity{})
-	return m
+// Run measures the cluster or loads a saved report, and prints the report. It prints a partial report too, and then fails.
+func Run(ctx context.Context, o Options, stdout, stderr io.Writer) error {
+	if o.From != "" {
+		report, err := render.Load(o.From)
+		if err != nil {
+			return usage.Errorf("--from: %w", err)
+		}
+		return o.print(report, stdout, stderr)
+	}
+	report, measureErr := o.buildReport(ctx, stderr)
+	if report == nil {
+		return measureErr
+	}
+	return errors.Join(o.print(report, stdout, stderr), measureErr, report.Err())
 }
 
-func (m *Measurement) pollAgents(ctx context.Context, activity cluster.Activity) {
-	poll := agentclient.PollAccounts(ctx, m.kafka, slices.Collect(maps.Keys(m.cluster.Brokers)))
-	m.agents.AddPoll(ledger.Poll{
-		Accounts: poll.Accounts, WithoutAccount: poll.WithoutAccount, Cluster: m.cluster, Activity: activity, Subnets: m.subnets,
-	})
-	maps.Copy(m.agents.AccountingOff, poll.AccountingOff)
-	m.agents.DescribeAgents(m.cluster)
+func (o Options) print(report *plan.Report, stdout, stderr io.Writer) error {
+	if o.Format != "text" { // The summary comes first, so that it does not interrupt the page in a container's log.
+		if err := render.Summary(stderr, report); err != nil {
+			return err
+		}
+	}
+	return render.Formats[o.Format](stdout, report)
 }
 
-// Report measures for a duration, and adds the result to the input of a report. It returns both a report and an error if a failure
-// ended the measurement early.
-func (m *Measurement) Report(ctx context.Context, duration time.Duration, progress io.Writer, input plan.Input) (*plan.Report, error) {
-	load, err := m.measure(ctx, duration, progress)
-	if load.Duration == 0 {
+// buildReport measures the cluster. It returns both a report and an error if a failure ended the measurement early.
+func (o Options) buildReport(ctx context.Context, stderr io.Writer) (*plan.Report, error) {
+	var latencies relaycost.Latencies
+	if o.LatenciesPath != "" {
+		if err := latencies.Load(o.LatenciesPath); err != nil {
+			return nil, usage.Errorf("--latencies: %w", err)
+		}
+	}
+	overrides, err := o.readOverrides()
+	if err != nil {
 		return nil, err
 	}
-	input.Cluster, input.Load, input.Traffic, input.End = m.cluster, load, &m.agents, time.Now()
-	report := plan.NewReport(input)
+	kafka, err := o.Connect(ctx)
 	if err != nil {
-		return report, fmt.Errorf("measurement ended after %v: %w", load.Duration.Round(time.Second), err)
+		return nil, err
 	}
-	return report, nil
-}
+	defer kafka.Close()
+	described, err := cluster.Describe(ctx, kafka)
+	if err != nil {
+		return nil, fmt.Errorf("cluster at %s: %w", o.Bootstrap, err)
+	}
+	described.Platform = cmp.Or(o.Platform, described.Platform)
 
-// measure calls [cluster.Measure] and shows its progress. It polls the agents after each sample.
-func (m *Measurement) measure(ctx context.Context, duration time.Duration, progress io.Writer) (cluster.Load, error) {
-	start := time.Now()
-	var appendedBytes atomic.Int64
-	stopProgress := console.ShowProgress(progress, func() string {
-		line := fmt.Sprintf("%v of %v measured", time.Since(start).Round(time.Second), duration)
-		if appendedBytes.Load() > 0 {
-			line += fmt.Sprintf(", %s appended", console.FormatBytes(appendedBytes.Load()))
-		}
-		return line
-	})
-	defer stopProgress()
-	return cluster.Measure(ctx, m.kafka, duration, func(activity cluster.Activity) {
-		m.pollAgents(ctx, activity)
-		for _, partition := range activity.Partitions {
-			appendedBytes.Add(int64(partition.Bytes))
-		}
+	m := startMeasurement(ctx, kafka, described, o.Subnets)
+	if err := o.checkSubnets(described); err != nil {
+		return nil, err
+	}
+	cloud := o.prices(described)
+	cloud.Name = cmp.Or(cloud.Name, o.PricesPath)
+	plan.OverridePrices(cloud, cmp.Or(o.BucketClass, cost.Zonal), overrides)
+	if plan.NoBillReason(described, cloud) != "" {
+		return plan.NewUnmeasuredReport(described, cloud, time.Now()), nil
+	}
+	if err := plan.CompletePrices(cloud, described); err != nil {
+		return nil, usage.Wrap(err)
+	}
+	return m.report(ctx, o.Duration, stderr, plan.Input{
+		Cloud:       cloud,
+		Latencies:   &latencies,
+		BucketClass: o.BucketClass,
+		Assumed:     o.Assumed,
+		Tools:       o.Tools,
 	})
 }
