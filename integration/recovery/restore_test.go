@@ -277,6 +277,9 @@ func TestRestoreOfAllBrokers(t *testing.T) {
 	steady := c.Produce(t, load.SteadyConfig{Topic: steadyTopic, Partitions: 2, Rate: 100, Bytes: 1000, Pipelined: true})
 	awaitProgress(t, steady)
 	awaitPin(t, c, replicatedTopic, (*framev1.Pin).GetBackedUp)
+	for partition := range int32(2) { // Each has another leader, which stores its own pins.
+		awaitPin(t, c, steadyTopic, func(pin *framev1.Pin) bool { return pin.GetPartition() == partition && pin.GetBackedUp() })
+	}
 
 	lost := c.Zones[:2]
 	for _, z := range lost {
