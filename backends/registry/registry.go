@@ -55,7 +55,7 @@ type Location struct {
 }
 
 // IsThirdParty reports whether the URL or the host's AWS configuration names an S3-compatible server outside AWS. Region and ZoneID
-// then say nothing about the bucket's prices.
+// then do not determine the bucket's prices.
 func (l Location) IsThirdParty(ctx context.Context) bool {
 	return l.isThirdParty != nil && l.isThirdParty(ctx)
 }

@@ -18,7 +18,7 @@ func (l Location) RouteCheck() backends.RouteCheck {
 		if route.Kind != backends.RouteFree || proxy == "" {
 			return route
 		}
-		// The host's own route says nothing about the route of the proxy.
+		// The host's own route is unrelated to the route of the proxy.
 		route.Kind = backends.RouteMayCharge
 		route.Finding = ProxyFinding(proxy)
 		return route

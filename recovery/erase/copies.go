@@ -19,7 +19,7 @@ type replacedCopies struct {
 	kept sync.Map
 }
 
-// findSuccessors searches the buckets for the logs of an existing topic. It reads nothing unless the pins release some copy.
+// findSuccessors searches the buckets for the logs of an existing topic. It reads them only if the pins release some copy.
 func (r *replacedCopies) findSuccessors(ctx context.Context, store catalog.Store, opts Options, goal Topic, pins *catalog.Pins) error {
 	if !goal.Exists() || !pins.HasReleasedCopies() {
 		return nil

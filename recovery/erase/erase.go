@@ -30,7 +30,7 @@ const (
 	maxRounds = 12
 )
 
-// Topic is what Kafka has under a name. It is the zero value if no topic has that name.
+// Topic describes the topic that Kafka has under a name. It is the zero value if no topic has that name.
 type Topic struct {
 	ID catalog.TopicID
 	// LogStartOffsets is indexed by partition number.

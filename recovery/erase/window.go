@@ -28,7 +28,7 @@ var (
 	errChanged      = errors.New("the objects changed while they were read")
 )
 
-// visit is what a round has found in one window, and what it has done there.
+// visit has the findings and the actions of a round in one window.
 type visit struct {
 	findings
 	// zonalListing identifies the window's listing. It is empty if only the archive has objects.
@@ -216,7 +216,7 @@ func deleteFromAll(ctx context.Context, zones []backends.Zone, names []string) e
 }
 
 // storeSummary stores the summary of a rewritten window, because GC may not inspect the window again for days. It does so only if the
-// window has nothing but the created objects, which are known to be durable. It ignores errors, because readers need no summary.
+// window has only the created objects, which are known to be durable. It ignores errors, because readers need no summary.
 func (e *Eraser) storeSummary(ctx context.Context, dir string, created []string) {
 	w, err := catalog.ListWindow(ctx, e.store, dir)
 	if err != nil || len(created) == 0 || !slices.Equal(w.Names(), slices.Sorted(slices.Values(created))) {

@@ -65,7 +65,7 @@ type world struct {
 	archive backends.Bucket
 
 	mu sync.Mutex
-	// inKafka is what Kafka has under the name of secret.
+	// inKafka is the topic that Kafka has under the name of secret.
 	inKafka  Topic
 	pins     *framev1.PinSet
 	sequence int
@@ -324,7 +324,7 @@ func (w *world) grep(topic testTopic) []int64 {
 	return slices.Sorted(maps.Keys(offsets))
 }
 
-// readTopics returns what the recovery commands find.
+// readTopics returns the topics that the recovery commands find.
 func (w *world) readTopics() map[catalog.TopicID]inventory.Topic {
 	_, store := w.stores(unwrapped)
 	topics, err := inventory.Read(w.t.Context(), catalog.New(cluster, store, func(catalog.Partition) bool { return true }), retention)

@@ -1,4 +1,4 @@
-// Package fault decides what is wrong with a daemon, from its status. The daemon's health, `walbridge status`,
+// Package fault derives the faults of a daemon from its status. The daemon's health, `walbridge status`,
 // `walbridge status --cluster` and `walbridge doctor` all use its lists. The relay lists its problems itself.
 package fault
 

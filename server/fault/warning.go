@@ -10,7 +10,7 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// FindWarnings returns what deserves attention, but leaves the daemon healthy. A warning may have no remedy.
+// FindWarnings returns the conditions that deserve attention, but leave the daemon healthy. A warning may have no remedy.
 func FindWarnings(s *walbridgev1.GetStatusResponse) []Fault {
 	return slices.Concat(
 		settingWarnings(s.GetAgent().GetState()),
@@ -53,7 +53,7 @@ func settingWarnings(state *walbridgev1.AgentState) []Fault {
 	return warnings
 }
 
-// zoneWarnings returns what is wrong with the buckets that are available. The others are faults.
+// zoneWarnings returns the warnings about the available buckets. An unavailable bucket is a fault.
 func zoneWarnings(s *walbridgev1.GetStatusResponse) []Fault {
 	relayErrors := map[string]string{}
 	for _, z := range s.GetRelay().GetZones() {

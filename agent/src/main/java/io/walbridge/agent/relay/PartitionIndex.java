@@ -23,7 +23,7 @@ import java.util.TreeMap;
  * <p>The class has no clock; times are values of System.nanoTime. It is thread-safe, and takes no other lock while it holds its own.
  */
 final class PartitionIndex {
-    /** Older pointers are not served, so none refers to a deleted object. The daemon keeps objects for minutes (gc.RelayedRetention). */
+    /** Older pointers are not served, so none refers to a deleted object. The daemon keeps objects for minutes (expiry.Retention). */
     static final Duration POINTER_TTL = Duration.ofSeconds(10);
 
     /**
