@@ -1,5 +1,5 @@
 // Package inputfile reads the files that a user names. Each kind has a size limit far above that of real files, so that a wrong path, such
-// as that of a log or of a device, is refused before it can exhaust the memory.
+// as that of a log or of a device, is refused before it can exhaust the memory. docs/limits.md states the limits.
 package inputfile
 
 import (
