@@ -53,6 +53,8 @@ func TestDiagnoseMinIO(t *testing.T) {
 		VersioningConfiguration: &types.VersioningConfiguration{Status: types.BucketVersioningStatusEnabled},
 	})
 	require.NoError(t, err)
+	wantFinding(t, s3.Diagnose(within(t, time.Minute), o), backends.Warning, "versioning: enabled")
+
 	_, err = client.PutBucketLifecycleConfiguration(t.Context(), &sdk.PutBucketLifecycleConfigurationInput{
 		Bucket: aws.String(serverBucket),
 		LifecycleConfiguration: &types.BucketLifecycleConfiguration{Rules: []types.LifecycleRule{{
@@ -62,7 +64,6 @@ func TestDiagnoseMinIO(t *testing.T) {
 		}}},
 	})
 	require.NoError(t, err)
-	wantFinding(t, s3.Diagnose(within(t, time.Minute), o), backends.Warning, "versioning: enabled")
 	wantFinding(t, s3.Diagnose(within(t, time.Minute), o), backends.Problem, `lifecycle: rule "tidy"`)
 }
 
