@@ -281,7 +281,7 @@ class CopyTest extends UploadTest {
                 clean();
             }
         }
-        await(() -> copies().isEmpty() || !copies().get(0).getTopicId().equals(first.getTopicId()));
+        await(() -> copies().stream().limit(1).noneMatch(copy -> copy.getTopicId().equals(first.getTopicId())));
         assertTrue(ownPin().getLacksCopySinceMs() > 0);
         assertTrue(batchesOf(first).size() <= 3 && table(batchesOf(first)).contains("a=1"));
 
