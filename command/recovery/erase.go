@@ -68,18 +68,23 @@ func (j Job) erase(ctx context.Context, o EraseOptions, report *Erasure) error {
 		}
 	}
 	keptErr := report.checkBucketSettings()
-	if keptErr != nil {
-		o.Logf("WARNING: this command will fail at its end: %v", keptErr)
+	if obstacle := errors.Join(keptErr, j.checkOtherBackups(ctx, o, report)); obstacle != nil {
+		o.Logf("WARNING: this command will fail at its end: %v", obstacle)
 	}
 
 	if err := j.inCluster(cluster).runEraser(ctx, o, admin, report); err != nil {
 		return err
 	}
 	report.Searched = true
+	return errors.Join(keptErr, j.checkOtherBackups(ctx, o, report)) // The operator may have deleted them meanwhile.
+}
+
+// checkOtherBackups sets report.OtherBackups, and fails if there is one.
+func (j Job) checkOtherBackups(ctx context.Context, o EraseOptions, report *Erasure) (err error) {
 	if !o.IgnoresOtherClusters {
-		report.OtherBackups, err = j.findOtherBackups(ctx, cluster, o.Topic)
+		report.OtherBackups, err = j.findOtherBackups(ctx, report.ClusterID, o.Topic)
 	}
-	return errors.Join(keptErr, report.checkOtherBackups(), err)
+	return errors.Join(report.otherBackupsErr(), err)
 }
 
 // runEraser erases the records of the job's cluster.

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oklog/ulid/v2"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -208,6 +210,26 @@ func TestEraseRequiresKafkasWord(t *testing.T) {
 	}
 }
 
+func TestEraseSucceedsIfTheOtherBackupIsDeletedMeanwhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newEraseScene(t)
+		s.putBackup("old", catalog.TopicID{7}, 0, false, "FOREIGN")
+		s.putDeletedTopic()
+		time.AfterFunc(time.Minute, func() {
+			for _, b := range s.Buckets {
+				for o, err := range b.List(t.Context(), "old") {
+					_, deleteErr := b.Delete(t.Context(), []string{o.Name})
+					assert.NoError(t, errors.Join(err, deleteErr))
+				}
+			}
+		})
+		text, err := s.erase()
+		require.NoError(t, err)
+		require.Contains(t, text, "OK")
+		require.Contains(t, s.log.String(), "WARNING: this command will fail at its end")
+	})
+}
+
 func TestEraseNamesAnotherClustersBackup(t *testing.T) {
 	for age, wantsDeletion := range map[time.Duration]bool{0: false, time.Hour: true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -221,6 +243,7 @@ func TestEraseNamesAnotherClustersBackup(t *testing.T) {
 				"run walbridge backup erase against that cluster")
 			require.Equal(t, wantsDeletion, strings.Contains(err.Error(), `delete the prefix "old/"`), err)
 			require.NotContains(t, text, "OK")
+			require.Regexp(t, `^WARNING: this command will fail at its end.* "old" has a topic`, s.log.String())
 			require.False(t, s.grep("SECRET"))
 			require.True(t, s.grep("FOREIGN"))
 

@@ -72,8 +72,8 @@ func (e *Erasure) checkBucketSettings() error {
 	return errors.Join(errs...)
 }
 
-// checkOtherBackups fails if another cluster's backup has records of the topic name.
-func (e *Erasure) checkOtherBackups() error {
+// otherBackupsErr returns an error for each other cluster whose backup has records of the topic name.
+func (e *Erasure) otherBackupsErr() error {
 	var errs []error
 	for _, other := range e.OtherBackups {
 		lastPins := "it has no pins"
