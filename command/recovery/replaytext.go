@@ -51,6 +51,10 @@ func (r *Report) writeReplays(w io.Writer) error {
 	if r.SelectCommand != "" { // The commands that replace a topic need its backup, so this one comes first.
 		fmt.Fprintf(&notes, "To back up these topics in this cluster, run this command. It replaces any list, and lacks your old patterns:\n  %s\n",
 			r.SelectCommand)
+		if tiered := r.tieredTopics(); len(tiered) > 0 {
+			fmt.Fprintf(&notes, "Records of %s that leave the disks before the topic is selected get no backup in this cluster. "+
+				"If verify then warns of tiered records, keep the old cluster's backup.\n", strings.Join(tiered, ", "))
+		}
 	}
 	if len(r.WithoutBackup) > 0 {
 		fmt.Fprintf(&notes, "WARNING: the cluster also had these topics, which have no backup: %s\n", strings.Join(r.WithoutBackup, ", "))
@@ -87,6 +91,16 @@ func (r *Report) writeReplays(w io.Writer) error {
 	}
 	r.writeTotals(&notes, "to "+human.Count(replayed, "topic"))
 	return r.writeGroups(w, notes.String())
+}
+
+// tieredTopics returns the targets that use tiered storage.
+func (r *Report) tieredTopics() (names []string) {
+	for _, topic := range r.Replays {
+		if topic.Settings != nil && strings.EqualFold(topic.Settings.Overrides["remote.storage.enable"], "true") {
+			names = append(names, topic.Topic)
+		}
+	}
+	return names
 }
 
 func formatSettings(settings map[string]string) string {

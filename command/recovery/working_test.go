@@ -450,6 +450,14 @@ func TestReplayOfAllTopics(t *testing.T) {
 	}
 }
 
+// A replayed record is old, so it can leave the disks before the operator has selected its topic.
+func TestReplayNamesTheTieredTopicsToSelect(t *testing.T) {
+	s := newWorkingScene(t, "a")
+	s.addTopic("tiered", 2, "b").Settings = settingsWith("retention.ms", week, "remote.storage.enable", "true")
+	s.AllTopics, s.DryRun = true, true
+	require.Contains(t, s.replayOK(), "Records of tiered that leave the disks before")
+}
+
 func TestFailingTopicStopsNoOther(t *testing.T) {
 	s := newWorkingScene(t, "a b")
 	s.addTopic("overtaken", 2, "c")
