@@ -242,6 +242,7 @@ func TestEraseNamesAnotherClustersBackup(t *testing.T) {
 			require.ErrorContains(t, err, `the cluster "old" has a topic orders too, and its last pins are from 2000-01-01T00:00:00Z: `+
 				"run walbridge backup erase against that cluster")
 			require.Equal(t, wantsDeletion, strings.Contains(err.Error(), `delete the prefix "old/"`), err)
+			require.ErrorContains(t, err, " is lost, ")
 			require.NotContains(t, text, "OK")
 			require.Regexp(t, `^WARNING: this command will fail at its end.* "old" has a topic`, s.log.String())
 			require.False(t, s.grep("SECRET"))

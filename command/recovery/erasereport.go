@@ -85,6 +85,8 @@ func (e *Erasure) otherBackupsErr() error {
 		if other.MayBeLost {
 			text += fmt.Sprintf(". If that cluster is lost, and you need none of its topics, delete the prefix %q from every bucket and "+
 				"from the archive", other.ClusterID+"/")
+		} else {
+			text += `. It may still be running. If you know that it is lost, see "Delete data by hand" in docs/guides/backup-maintenance.md`
 		}
 		errs = append(errs, errors.New(text))
 	}
