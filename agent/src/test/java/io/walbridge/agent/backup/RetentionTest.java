@@ -90,7 +90,7 @@ class RetentionTest extends UploadTest {
             broker.deletedTopics.add(deleted.id().topicId());
         }
         partitions.get(1).follow(2);
-        await(() -> uploadedPartitions() == 1);
+        await(() -> status.registry().current().size() == 1); // The upload stops before the refresh that forgets the topics.
         stop();
 
         CheckpointVerifier loaded = new CheckpointVerifier(storage, Runnable::run, new LogThrottle(TIMEOUT));
