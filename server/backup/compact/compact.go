@@ -13,7 +13,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/oklog/ulid/v2"
@@ -129,7 +128,7 @@ func (c *Compactor) newOutput(dir string, keep func(*framev1.Entry) bool) (*outp
 		return nil, err
 	}
 	return &output{
-		Compactor: c, cluster: cluster, target: target, keep: keep,
+		Compactor: c, cluster: cluster, target: target, keep: keep, turn: semaphore.NewWeighted(1),
 		written: inventory{}, unwritten: inventory{}, lineages: map[catalog.LineageKey][]*framev1.EpochStart{},
 	}, nil
 }
@@ -190,7 +189,8 @@ type output struct {
 	target  frame.Window
 	keep    func(*framev1.Entry) bool
 
-	mu sync.Mutex
+	// turn guards the fields below. It is held during writes, so a reader must be able to stop waiting for it.
+	turn *semaphore.Weighted
 	// sectionsRead counts the sections of the sources, whether or not they are kept.
 	sectionsRead int64
 	// pending holds the sections that have not been written yet, and pendingBytes is their memory use.
@@ -210,8 +210,10 @@ type output struct {
 
 // addFrame adds the batches of a frame that o.keep accepts. It flushes first if the pending sections would get too large.
 func (o *output) addFrame(ctx context.Context, source frame.ObjectID, f *frame.Frame) error {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	if err := o.turn.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer o.turn.Release(1)
 	o.newestMs = max(o.newestMs, source.ULID.Time())
 	o.sectionsRead += int64(len(f.Index.GetEntries()))
 	for i, e := range f.Index.GetEntries() {
@@ -278,7 +280,7 @@ func describeBatches(e *framev1.Entry, baseOffset int64, section []byte) {
 }
 
 // flush writes the pending sections as new objects. The smallest partitions stay pending, up to waitingBytes in all, so that a small
-// partition is in few objects however many the large ones fill (ADR 24). The caller must hold o.mu, unless all reads have ended.
+// partition is in few objects however many the large ones fill (ADR 24). The caller must hold o.turn, unless all reads have ended.
 func (o *output) flush(ctx context.Context, waitingBytes int64) error {
 	merged, err := o.written.merge(o.pending)
 	o.pending = nil

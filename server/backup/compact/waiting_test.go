@@ -3,9 +3,12 @@ package compact
 import (
 	"bytes"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/walbridge/walbridge/backends"
+	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
 	"github.com/walbridge/walbridge/server/format/frame"
@@ -55,6 +58,24 @@ func TestSmallPartitionsAreInOneObject(t *testing.T) {
 	}
 	require.Equal(t, 1, sections[1])
 	require.Equal(t, 1, sections[2])
+}
+
+// Virtual time stands still while a goroutine waits for a mutex, so this test hangs if a write holds one.
+func TestReadsWaitForASlowWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := catalogtest.New(t)
+		for offset := range int64(60) {
+			f.PutFrame(nil, unevenSections(f, offset)...)
+		}
+		w, err := catalog.ListWindow(t.Context(), f.Quorum(), firstWindow)
+		require.NoError(t, err)
+		compactor, err := New(f.Zones(), "", &backends.Zone{Name: "archive", Bucket: catalogtest.NewModeledBucket(latency.Standard)})
+		require.NoError(t, err)
+		compactor.frameBytes = 128 << 10
+		created, err := compactor.Compact(t.Context(), Sources{Objects: w.Objects, Sections: 180}, w.Dir, keepAll)
+		require.NoError(t, err)
+		require.GreaterOrEqual(t, len(created), 10)
+	})
 }
 
 // GC deletes the sources if Compact succeeds, so a bug that loses a waiting section must make it fail.
