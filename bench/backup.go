@@ -62,7 +62,6 @@ func backupGroup(t *trial) (rows []Row) {
 		add(func(t *trial) []Row { return priceRows(t, interval) })
 	}
 	add(replayRows)
-	add(agedRows)
 	for i := range rows {
 		rows[i].Name = headlineNames.Replace(rows[i].Name)
 	}

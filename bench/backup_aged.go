@@ -2,8 +2,8 @@ package main
 
 import "strings"
 
-// agedRows measures GC on a backup that is days old, in virtual time.
-func agedRows(t *trial) []Row {
+// backupGCPart measures GC on a backup that is days old, in virtual time.
+func backupGCPart(t *trial) []Row {
 	rows := []Row{
 		{Name: "backup.gc_dollars_per_month", Unit: "$/month", Note: "requests per broker, on the tenth day, with seven days of retention"},
 		{Name: "backup.gc_merging_dollars_per_month", Unit: "$/month", Note: "the same for a broker whose windows merge"},
