@@ -7,6 +7,7 @@ import (
 
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
+	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
 )
 
 // The leader of epoch 0 has uploaded the offsets 0 to 9. The leader of epoch 1 has uploaded nothing, and reports a high watermark of 6.
@@ -68,5 +69,26 @@ func TestLogKeepsItsEarliestStart(t *testing.T) {
 		f.LogStart = laterStart
 		f.PutRecords(nil, 6, 6)
 		require.EqualValues(t, 2, readLogs(t, f)[0].retained, "the later log start offset is %d", laterStart)
+	}
+}
+
+// The leader of epoch 5 has uploaded sections before and after its log start offset passed the records of epoch 1. It is the last
+// leader that had those records.
+func TestSupersededRecordsHaveTheirLastLeader(t *testing.T) {
+	section := func(first, last int64, epochs ...storedlog.Epoch) storedlog.Section {
+		leader := &storedlog.Leader{Epoch: epochs[len(epochs)-1].Epoch, Epochs: epochs}
+		return storedlog.Section{First: first, Last: last, Leader: leader}
+	}
+	oldest := section(0, 9, storedlog.Epoch{Epoch: 1})
+	before := section(10, 11, storedlog.Epoch{Epoch: 1}, storedlog.Epoch{Epoch: 5, Start: 10})
+	for _, after := range []storedlog.Section{
+		section(12, 13, storedlog.Epoch{Epoch: 1, Start: 8}, storedlog.Epoch{Epoch: 5, Start: 10}),
+		section(12, 13, storedlog.Epoch{Epoch: 5, Start: 10}),
+	} {
+		for _, sections := range [][]storedlog.Section{{oldest, before, after}, {oldest, after, before}} {
+			l := Log{Sections: sections, Offsets: storedlog.Range{Last: storedlog.MaxOffset}}
+			l.Epochs = []storedlog.Epoch{{Epoch: 7}}
+			require.Equal(t, []Superseded{{Range: storedlog.Range{Last: 13}, LeaderEpoch: 5, Committed: true}}, l.superseded())
+		}
 	}
 }

@@ -156,8 +156,9 @@ type formerLog struct {
 
 // superseded returns the selected offsets of the sections that contradict the log's leader epoch history.
 func (l *Log) superseded() (all []Superseded) {
+	// A leader's history gets shorter as its log start offset advances. The longest one comes first, and so stands for the leader.
 	newestFirst := slices.SortedFunc(slices.Values(l.Sections), func(a, b storedlog.Section) int {
-		return cmp.Compare(b.Leader.Epoch, a.Leader.Epoch)
+		return cmp.Or(cmp.Compare(b.Leader.Epoch, a.Leader.Epoch), cmp.Compare(a.Leader.Epochs[0].Start, b.Leader.Epochs[0].Start))
 	})
 	var versions []*formerLog
 	for _, s := range newestFirst {
