@@ -31,6 +31,8 @@ var errKilled = errors.New("killed")
 type crashPoint struct {
 	left   atomic.Int64
 	effect effect
+	// kill, if set, ends the daemon's retries, during which more windows would become old.
+	kill context.CancelFunc
 }
 
 // call reports whether the daemon survives this call and, if not, the call's effect.
@@ -39,6 +41,9 @@ func (l *crashPoint) call() (alive bool, last effect) {
 	case left > 0:
 		return true, applied
 	case left == 0:
+		if l.kill != nil {
+			l.kill()
+		}
 		return false, l.effect
 	}
 	return false, notApplied
@@ -55,7 +60,7 @@ func (m crashingBucket) Create(ctx context.Context, name string) (backends.Write
 	if !alive && last == notApplied {
 		return nil, errKilled
 	}
-	w, err := m.Bucket.Create(ctx, name)
+	w, err := m.Bucket.Create(context.WithoutCancel(ctx), name)
 	if !alive {
 		err = errKilled
 	}
@@ -93,7 +98,7 @@ func (m crashingBucket) Delete(ctx context.Context, names []string) ([]string, e
 	case last == notApplied:
 		return nil, errKilled
 	}
-	_, _ = m.Bucket.Delete(ctx, names)
+	_, _ = m.Bucket.Delete(context.WithoutCancel(ctx), names)
 	return nil, errKilled
 }
 
@@ -114,7 +119,7 @@ func (m crashingWriter) Append(ctx context.Context, p []byte, crc uint32) error 
 	case last == partlyApplied:
 		p = p[:len(p)/2]
 	}
-	_ = m.Writer.Append(ctx, p, backends.Checksum(p))
+	_ = m.Writer.Append(context.WithoutCancel(ctx), p, backends.Checksum(p))
 	return errKilled
 }
 
@@ -127,7 +132,9 @@ func TestCrashAtEveryStep(t *testing.T) {
 		for killed := true; killed && !t.Failed(); steps += stride {
 			for last := range numEffects {
 				synctest.Test(t, func(t *testing.T) {
-					fx, crash := newFixture(t, hasArchive), &crashPoint{effect: last}
+					ctx, kill := context.WithCancel(t.Context())
+					defer kill()
+					fx, crash := newFixture(t, hasArchive), &crashPoint{effect: last, kill: kill}
 					fx.putMinutes(3)
 					zonal := fx.options(unwrapped).Zonal
 					require.NoError(t, fx.storePins(zonal, pinsFrom(0, 0, 6), 0))
@@ -138,7 +145,8 @@ func TestCrashAtEveryStep(t *testing.T) {
 					crashing := New(fx.options(func(b backends.Bucket) backends.Bucket { return crashingBucket{b, crash} }))
 					_ = fx.storePins(crashing.opts.Zonal, fx.report.Pins, time.Hour+2*time.Minute)
 					crashing.policy.rewriteCost = 0
-					_ = runPasses(t, crashing, 0, 2)
+					crashing.runPass(ctx)
+					crashing.runPass(ctx)
 					killed = crash.left.Load() <= 0
 					all := []int64{0, 1, 2, 3, 4, 5}
 					require.Equal(t, all, fx.offsets()[0], "crash at call %d with effect %d", steps+1, last)
