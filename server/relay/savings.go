@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"google.golang.org/protobuf/proto"
 
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/cost"
@@ -118,7 +117,7 @@ func (r *Relay) savingsStatus() *walbridgev1.RelaySavings {
 		s.AssumedPrices = append(s.AssumedPrices, item.String())
 	}
 	if len(unknown) == 0 {
-		s.DollarsPerHour = proto.Float64(r.savings.perHour(r.opts.Prices, r.sampleUsage()))
+		s.DollarsPerHour = new(r.savings.perHour(r.opts.Prices, r.sampleUsage()))
 	}
 	return s
 }
