@@ -17,7 +17,7 @@ import (
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
-// TestKafkaVersions verifies the upload on every supported Kafka version, on JDK 21 and 25, and with each
+// TestKafkaVersions verifies the upload on every supported Kafka version, on JDK 17 and 21, and with each
 // third-party Java agent in both load orders.
 func TestKafkaVersions(t *testing.T) {
 	versions := kafka.Versions()
@@ -28,23 +28,22 @@ func TestKafkaVersions(t *testing.T) {
 		})
 	}
 	t.Run("jmx_exporter_last", func(t *testing.T) { jmxExporter.test(t, kafka.Config{}, loadLast) })
-	jdk25 := func(t *testing.T, version string) kafka.Config {
-		java, err := artifact.JDK(25)
+	jdk17 := func(t *testing.T, version string) kafka.Config {
+		java, err := artifact.JDK(17)
 		require.NoError(t, err)
 		return kafka.Config{Version: version, Java: java}
 	}
 	t.Run("jmx_exporter_first", func(t *testing.T) { jmxExporter.test(t, kafka.Config{}, loadFirst) })
 	t.Run("opentelemetry_first", func(t *testing.T) { openTelemetry.test(t, kafka.Config{}, loadFirst) })
 	t.Run("opentelemetry_last", func(t *testing.T) { openTelemetry.test(t, kafka.Config{}, loadLast) })
-	t.Run("jdk25_jmx_exporter_first", func(t *testing.T) { jmxExporter.test(t, jdk25(t, kafka.Newest), loadFirst) })
-	t.Run("jdk25_jmx_exporter_last", func(t *testing.T) { jmxExporter.test(t, jdk25(t, kafka.Newest), loadLast) })
+	t.Run("jdk17_jmx_exporter_first", func(t *testing.T) { jmxExporter.test(t, jdk17(t, kafka.Newest), loadFirst) })
+	t.Run("jdk17_jmx_exporter_last", func(t *testing.T) { jmxExporter.test(t, jdk17(t, kafka.Newest), loadLast) })
 	t.Run("jdk21_strimzi_jmx_exporter", func(t *testing.T) {
 		java, err := artifact.InstallJDK21(t.Context())
 		require.NoError(t, err)
 		strimziJMXExporter.test(t, kafka.Config{Java: java}, loadLast)
 	})
-	// Kafka 3.9 does not support JDK 25.
-	t.Run("jdk25_4.0_jmx_exporter_first", func(t *testing.T) { jmxExporter.test(t, jdk25(t, versions[1]), loadFirst) })
+	t.Run("jdk17_4.0_jmx_exporter_first", func(t *testing.T) { jmxExporter.test(t, jdk17(t, versions[1]), loadFirst) })
 }
 
 // The oldest Kafka validates a request before it authorizes it.

@@ -21,6 +21,8 @@ import (
 func TestZooKeeperMode(t *testing.T) {
 	libs, err := artifact.KafkaLibs(kafka.Versions()[0])
 	require.NoError(t, err)
+	java, err := kafka.Java(kafka.Versions()[0])
+	require.NoError(t, err)
 	ports, err := process.FreePorts(2)
 	require.NoError(t, err)
 	dir := t.TempDir()
@@ -28,7 +30,7 @@ func TestZooKeeperMode(t *testing.T) {
 	require.NoError(t, err)
 	start := func(name string, args ...string) (log string) {
 		log = filepath.Join(dir, name+".log")
-		p, err := process.Start(process.Spec{Name: name, Path: "java", Log: log, Args: append([]string{"-Xmx256m",
+		p, err := process.Start(process.Spec{Name: name, Path: java, Log: log, Args: append([]string{"-Xmx256m",
 			"-XX:TieredStopAtLevel=1", "-Dlog4j.configuration=file:" + logging, "-cp", filepath.Join(libs, "*")}, args...)})
 		require.NoError(t, err)
 		t.Cleanup(p.Kill)

@@ -158,8 +158,9 @@ func advisedKafkaJSClient(_ *testing.T, steps []actionStep) library {
 		libraries, err := artifact.Install(t.Context(), "consumers")
 		require.NoError(t, err)
 		cfg.Program = &process.Spec{
-			Name: cfg.Topic, Path: "node", Args: []string{filepath.Join("testdata", "produce_kafkajs.js"), c.bootstrapServers(), cfg.Topic},
-			Env: []string{"NODE_PATH=" + filepath.Join(libraries, "node_modules")}, Log: filepath.Join(c.Dir, cfg.Topic+".log"),
+			Name: cfg.Topic, Path: filepath.Join(libraries, "node"),
+			Args: []string{filepath.Join("testdata", "produce_kafkajs.js"), c.bootstrapServers(), cfg.Topic},
+			Env:  []string{"NODE_PATH=" + filepath.Join(libraries, "node_modules")}, Log: filepath.Join(c.Dir, cfg.Topic+".log"),
 		}
 		if match := requestInterval.FindStringSubmatch(fmt.Sprint(steps)); match != nil {
 			cfg.Program.Args = append(cfg.Program.Args, match[1])

@@ -53,14 +53,17 @@ func TestIsolateHidesTheCallersVariables(t *testing.T) {
 
 func TestNeedRejectsOldTools(t *testing.T) {
 	for _, c := range []struct{ tool, version, environment, want string }{
-		{"go", "go1.19.8", "PATH=$old/bin:$PATH", "too old: go1.19.8"},
-		{"mvn", "Apache Maven 3.6.3", "PATH=$old/bin:$PATH", "is not Maven 3.8 or later"},
-		{"java", "openjdk 11.0.2", "PATH=$old/bin:$PATH", "java is not from JDK 17 or later"},
-		{"javac", "javac 11.0.2", "JAVA_HOME=$old", "/bin/javac is not from JDK 17 or later"},
+		{"go", "go1.26.8", "PATH=$old/bin:$PATH", "go reports 1.26.8. To fix: install Go 1.27"},
+		{"mvn", "Apache Maven 3.9.11", "PATH=$old/bin:$PATH", "mvn reports 3.9.11. To fix: install Maven 3.10"},
+		{"java", "openjdk 21.0.2", "PATH=$old/bin:$PATH", "java reports 21.0.2. To fix: install JDK 25"},
+		{"java", "", "PATH=$old/bin:$PATH", "java reports no version"},
+		{"javac", "javac 21.0.2", "JAVA_HOME=$old", "/bin/javac reports 21.0.2"},
+		{"node", "v24.1.0", "PATH=$old/bin:$PATH", "node reports 24.1.0. To fix: install Node.js 26"},
+		{"python3", "Python 3.9.2", "PATH=$old/bin:$PATH", "python3 reports 3.9.2. To fix: install Python 3.15"},
 	} {
 		old := checkout{t.TempDir()}
 		old.write(t, "bin/"+c.tool, "#!/bin/sh\necho "+c.version+"\n")
-		output, err := checkout{root}.shell("old=" + old.dir + "; " + c.environment + " tools/need go java javac mvn")
+		output, err := checkout{root}.shell("old=" + old.dir + "; " + c.environment + " tools/need go java javac mvn npm python3")
 		require.Error(t, err, output)
 		require.Contains(t, output, c.want)
 	}

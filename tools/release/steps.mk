@@ -43,7 +43,7 @@ RELEASE_STEPS += unsupported-kafka
 step-unsupported-kafka: brokers
 	$(call go-step,./integration/compat,TestUntestedKafka TestBrokenAgentJar TestZooKeeperMode)
 
-# Every supported Kafka version, JDK 21 and 25, and other Java agents. On each version, the simulator also runs the scenarios
+# Every supported Kafka version, JDK 17 and 21, and other Java agents. On each version, the simulator also runs the scenarios
 # of the synchronous backup, and of the retries after a restart. With RUN, only the Go tests run.
 RELEASE_STEPS += kafka-versions
 step-kafka-versions: brokers simulator install-javaagents

@@ -35,14 +35,10 @@ func Root() (string, error) {
 
 // Java returns the path of the java command.
 func Java() (string, error) {
-	path, err := exec.LookPath("java")
-	if err != nil {
-		return "", missingError("java", "apt-get install -y openjdk-17-jdk-headless")
-	}
-	return path, nil
+	return exec.LookPath("java")
 }
 
-// JDK returns the java command of a feature release, such as 25, which tools/jdk finds.
+// JDK returns the java command of a feature release, such as 17, which tools/jdk finds.
 func JDK(release int) (string, error) {
 	root, err := Root()
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 )
 
 // Version must match the install script.
-const Version = "3.37.0"
+const Version = "3.38.0"
 
 // containerName is the one container of each account.
 const containerName = "wal"

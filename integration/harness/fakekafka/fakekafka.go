@@ -106,7 +106,7 @@ func (f *fake) broker(id int) kmsg.MetadataResponseBroker {
 func (f *fake) metadata(r kmsg.Request) kmsg.Response {
 	request := r.(*kmsg.MetadataRequest)
 	response := request.ResponseKind().(*kmsg.MetadataResponse)
-	response.ClusterID = kmsg.StringPtr("fake")
+	response.ClusterID = new("fake")
 	brokers := int32(len(f.Racks))
 	for id := range f.Racks {
 		b := f.broker(id)

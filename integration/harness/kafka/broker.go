@@ -138,9 +138,13 @@ func (b *Broker) Format(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	java, err := b.java()
+	if err != nil {
+		return err
+	}
 	spec := process.Spec{
 		Name: fmt.Sprintf("format of broker %d", b.ID),
-		Path: b.cluster.cfg.Java,
+		Path: java,
 		// This JVM runs for a second, so the optimizing compiler is not worth it.
 		Args: []string{"-Xmx128m", "-XX:TieredStopAtLevel=1", logging,
 			"kafka.tools.StorageTool", "format", "--cluster-id", b.cluster.ID,
@@ -166,17 +170,28 @@ func (b *Broker) Launch() error {
 	if err != nil {
 		return err
 	}
+	java, err := b.java()
+	if err != nil {
+		return err
+	}
 	args := []string{"-Xmx" + b.cluster.cfg.Heap, "-Xms" + b.cluster.cfg.Heap, "-XX:+ExitOnOutOfMemoryError",
 		"-Djava.awt.headless=true", logging}
 	args = slices.Concat(args, b.cluster.cfg.Options, b.Options, classPath, []string{"kafka.Kafka", b.PropertiesFile()})
 	p, err := process.Start(process.Spec{
-		Name: fmt.Sprintf("broker %d", b.ID), Path: b.cluster.cfg.Java, Args: args, Log: b.LogFile(), Enter: b.network.Enter,
+		Name: fmt.Sprintf("broker %d", b.ID), Path: java, Args: args, Log: b.LogFile(), Enter: b.network.Enter,
 	})
 	if err != nil {
 		return err
 	}
 	b.process = p
 	return nil
+}
+
+func (b *Broker) java() (string, error) {
+	if java := b.cluster.cfg.Java; java != "" {
+		return java, nil
+	}
+	return Java(b.Version)
 }
 
 func (b *Broker) libs() (string, error) {

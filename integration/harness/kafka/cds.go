@@ -14,7 +14,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/process"
 )
 
-// ClassArchive is a class data sharing (CDS) archive of one Kafka version and the agent, for the default JDK. It reduces
+// ClassArchive is a class data sharing (CDS) archive of one Kafka version and the agent, for that version's JDK. It reduces
 // the CPU time of starting a broker.
 type ClassArchive struct{ libs, agentJar, path string }
 
@@ -71,7 +71,11 @@ func (a ClassArchive) build(ctx context.Context, version string) error {
 	if err := c.Brokers[0].Stop(ctx); err != nil {
 		return err
 	}
-	dump := process.Spec{Name: "CDS dump", Path: c.cfg.Java, Log: filepath.Join(dir, "dump.log"), Args: []string{
+	java, err := Java(version)
+	if err != nil {
+		return err
+	}
+	dump := process.Spec{Name: "CDS dump", Path: java, Log: filepath.Join(dir, "dump.log"), Args: []string{
 		"-Xshare:dump", "-Xmx" + c.cfg.Heap, "-XX:SharedClassListFile=" + list, "-XX:SharedArchiveFile=" + archive,
 		"-cp", a.libs + "/*:" + a.agentJar,
 	}}

@@ -15,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/process"
 )
 
@@ -27,7 +26,7 @@ type Config struct {
 	Version string
 	// Libs is the directory with the brokers' jars. Default: those of their versions from ./install.
 	Libs string
-	// Java is the java command. Default: the one in PATH.
+	// Java is the java command. Default: that of each broker's version; see Java.
 	Java string
 	// ClassArchive, if set, speeds up the brokers of its version.
 	ClassArchive ClassArchive
@@ -93,12 +92,6 @@ func New(ctx context.Context, cfg Config) (*Cluster, error) {
 	cfg.Heap = cmp.Or(cfg.Heap, "512m")
 	cfg.Brokers = max(1, cfg.Brokers)
 	cfg.LogDirs = max(1, cfg.LogDirs)
-	if cfg.Java == "" {
-		var err error
-		if cfg.Java, err = artifact.Java(); err != nil {
-			return nil, err
-		}
-	}
 	c := &Cluster{ID: newClusterID(), cfg: cfg}
 	const portsPerBroker = 3
 	ports, err := process.FreePorts(portsPerBroker * cfg.Brokers)

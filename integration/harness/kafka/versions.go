@@ -4,6 +4,8 @@ import (
 	"embed"
 	"go/version"
 	"slices"
+
+	"github.com/walbridge/walbridge/integration/harness/artifact"
 )
 
 // Newest is the newest supported Kafka version.
@@ -34,6 +36,14 @@ func Versions() []string {
 	}
 	slices.SortFunc(versions, compare)
 	return versions
+}
+
+// Java returns the java command for a Kafka version. It is the one in PATH, except for Kafka 3.9, which does not support JDK 25.
+func Java(version string) (string, error) {
+	if IsBefore(version, "4.0") {
+		return artifact.JDK(17)
+	}
+	return artifact.Java()
 }
 
 // IsBefore reports whether version a precedes b, which may be a release such as 4.1.

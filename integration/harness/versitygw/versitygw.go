@@ -13,7 +13,7 @@ import (
 )
 
 // Version must match the install script.
-const Version = "v1.8.0"
+const Version = "v1.12.0"
 
 // The server's root user, and its region.
 const (
