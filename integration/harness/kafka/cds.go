@@ -20,6 +20,9 @@ type ClassArchive struct{ libs, agentJar, path string }
 
 var classArchiveMu sync.Mutex
 
+// instrumentModule is implied by -javaagent. The JVM uses all of an archive only with the modules of its dump.
+const instrumentModule = "--add-modules=java.instrument"
+
 // LoadClassArchive returns the archive of a Kafka version. Building it takes about 30 s after each change of the agent.
 func LoadClassArchive(ctx context.Context, version string) (a ClassArchive, err error) {
 	classArchiveMu.Lock()
@@ -77,7 +80,7 @@ func (a ClassArchive) build(ctx context.Context, version string) error {
 	}
 	dump := process.Spec{Name: "CDS dump", Path: java, Log: filepath.Join(dir, "dump.log"), Args: []string{
 		"-Xshare:dump", "-Xmx" + c.cfg.Heap, "-XX:SharedClassListFile=" + list, "-XX:SharedArchiveFile=" + archive,
-		"-cp", a.libs + "/*:" + a.agentJar,
+		instrumentModule, "-cp", a.libs + "/*:" + a.agentJar,
 	}}
 	if err := process.Run(ctx, dump); err != nil {
 		return err
@@ -95,7 +98,7 @@ func (b *Broker) classPathOptions(isTool bool) ([]string, error) {
 	cfg, classPath := b.cluster.cfg, libs+"/*"
 	var options []string
 	if a := cfg.ClassArchive; a.libs == libs && (isTool || slices.Contains(slices.Concat(cfg.Options, b.Options), "-javaagent:"+a.agentJar)) {
-		options, classPath = []string{"-XX:SharedArchiveFile=" + a.path}, classPath+":"+a.agentJar
+		options, classPath = []string{instrumentModule, "-XX:SharedArchiveFile=" + a.path}, classPath+":"+a.agentJar
 	}
 	for _, entry := range cfg.ClassPath {
 		classPath += ":" + entry
