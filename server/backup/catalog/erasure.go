@@ -88,7 +88,7 @@ func readLastIntactMarker(ctx context.Context, store Store, objects []backends.O
 	slices.SortFunc(objects, func(a, b backends.Object) int { return cmp.Compare(b.Name, a.Name) })
 	for _, o := range objects {
 		marker = &framev1.ErasureMarker{}
-		err = readMessage(ctx, store, o, marker)
+		err = ReadMessage(ctx, store, o, marker)
 		if !IsLost(err) {
 			return marker, err
 		}
