@@ -143,7 +143,7 @@ func (h healingHost) produceRound(t *testing.T) {
 // requireNoUploadAfterRestart is the control: a check of an intact backup finds nothing, and the agent uploads nothing.
 func (h healingHost) requireNoUploadAfterRestart(t *testing.T) {
 	h.restartDaemon(t)
-	fixture.Eventually(t, "the daemon has checked the backup, and the agent its checkpoints", func(context.Context) error {
+	fixture.Eventually(t, "the daemon has checked the backup", func(context.Context) error {
 		s := h.status(t)
 		isDone := s.GetBackupCheck().GetChecked() != nil && len(s.GetAgent().GetReport().GetUnrestorable()) == 0
 		return fixture.ErrorUnless(isDone, "%v", s)

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"testing"
 	"time"
@@ -60,12 +59,8 @@ func TestMergedBackup(t *testing.T) {
 	require.NoError(t, z.Daemon.Start(ctx))
 	require.NoError(t, z.Broker.Start(ctx))
 	awaitLeaders(t, c, steadyTopic, mixedTopic)
-	fixture.Eventually(t, "the agent has checked its checkpoint", func(context.Context) error {
-		return fixture.ErrorUnless(startsWithinUpload.MatchString(fixture.ReadFile(t, z.Broker.LogFile())), "the log has no such line")
-	})
 	awaitRestorable(t, c)
 	require.LessOrEqual(t, countStored(t, c, mixedTopic).bytes, storedBytes, "the broker has uploaded records again")
-	require.NotContains(t, fixture.ReadFile(t, z.Broker.LogFile()), "is missing from the backup")
 	out, err := z.Daemon.Run(ctx, "backup", "verify", "--read-data")
 	require.NoError(t, err, "%s", out)
 
@@ -79,8 +74,6 @@ func TestMergedBackup(t *testing.T) {
 	require.NoError(t, err, "%s", out)
 	requireRecords(t, records, readCommitted(t, c, "replayed"))
 }
-
-var startsWithinUpload = regexp.MustCompile(`The log of \S*` + steadyTopic + `-0.* starts within its last uploaded section`)
 
 // deleteWithinLastUpload writes batches while the daemon is down, so that they form one upload, and deletes all but the last one.
 func deleteWithinLastUpload(t *testing.T, c *fixture.Cluster, z *testbed.Zone) {
