@@ -4,6 +4,7 @@ package daemon_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -23,6 +24,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/socketdir"
 	"github.com/walbridge/walbridge/internal/feature"
 	"github.com/walbridge/walbridge/internal/sleep"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
 	"github.com/walbridge/walbridge/server/rpc/agenttest"
@@ -122,12 +124,18 @@ func alertCases(t *testing.T) []alertCase {
 		{
 			name: "the broker is restored from a snapshot", hosts: 1, isAsynchronous: true,
 			begin: func(h *monitoredHost) {
-				_, err := agenttest.NewClient(h.Conn()).ReportAgent(t.Context(), &walbridgev1.ReportAgentRequest{
-					State: agenttest.State(h.cluster.backup), Process: &walbridgev1.BrokerProcess{Id: []byte("original"), BrokerEpoch: new(int64(10))},
-					Report: &walbridgev1.AgentReport{RetentionPins: &walbridgev1.RetentionPins{MetadataOffset: 100}},
+				mark := &framev1.Mark{Offset: 100, Epoch: 1, AppendTimeMs: 1000}
+				h.process.Store(&walbridgev1.BrokerProcess{Id: []byte("original"), ReadsMarks: true, Applied: mark})
+				fixture.Eventually(t, "the original has stored pins", func(ctx context.Context) error {
+					_, err := agenttest.NewClient(h.Conn()).ReportAgent(ctx, &walbridgev1.ReportAgentRequest{
+						State: agenttest.State(h.cluster.backup), Process: h.process.Load(),
+						Report: &walbridgev1.AgentReport{RetentionPins: &walbridgev1.RetentionPins{}},
+					})
+					pins, globErr := filepath.Glob(filepath.Join(h.ZoneDir("zone-a"), h.cluster.id, "pins", "*"))
+					return errors.Join(err, globErr, fixture.ErrorUnless(len(pins) > 0, "it has none"))
 				})
-				require.NoError(t, err)
-				h.process.Store(&walbridgev1.BrokerProcess{Id: []byte("restored"), BrokerEpoch: new(int64(50))})
+				other := &framev1.Mark{Offset: 100, Epoch: 2, AppendTimeMs: 2000}
+				h.process.Store(&walbridgev1.BrokerProcess{Id: []byte("restored"), ReadsMarks: true, Applied: other, Found: []*framev1.Mark{other}})
 			},
 			alert: "WalbridgeHistoryForked", remedy: "needs a new bucket prefix",
 			end: func(h *monitoredHost) {

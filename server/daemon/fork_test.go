@@ -21,6 +21,7 @@ import (
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/config"
 	"github.com/walbridge/walbridge/server/daemon"
+	"github.com/walbridge/walbridge/server/rpc/agenttest"
 )
 
 // site is three buckets with one prefix.
@@ -80,28 +81,41 @@ type brokerProcess struct {
 	t *testing.T
 	*walbridgev1.ReportAgentRequest
 	pins *walbridgev1.RetentionPins
+	// history is nil for an agent that reports no marks, or whose broker has not started.
+	history *agenttest.History
+	asked   []int64
 }
 
-// register returns a process with a broker epoch. forkedFrom is the content of its log directory.
-func (s *site) register(id string, epoch int64, forkedFrom ...string) *brokerProcess {
+// newHistory returns the metadata log of a cluster that has run for some time.
+func newHistory(age time.Duration) agenttest.History {
+	return agenttest.History{Start: time.Now().Add(-age)}
+}
+
+// forkOf returns the metadata log of a cluster that starts from a snapshot of another, and has caught up with it.
+func forkOf(original *brokerProcess, snapshotAge time.Duration) agenttest.History {
+	return agenttest.History{Start: original.history.Start, ForkOffset: original.history.End() - int64(snapshotAge.Seconds())}
+}
+
+// register returns a process that has just registered. forkedFrom is the content of its log directory.
+func (s *site) register(id string, history agenttest.History, forkedFrom ...string) *brokerProcess {
 	pins := &walbridgev1.RetentionPins{
-		Partitions:  []*framev1.Pin{{TopicId: id16, BackedUp: true, LeaderEpoch: 4}},
-		LiveBrokers: []int32{broker}, MetadataOffset: epoch,
+		Partitions: []*framev1.Pin{{TopicId: id16, BackedUp: true, LeaderEpoch: 4}}, LiveBrokers: []int32{broker},
 	}
-	return &brokerProcess{t: s.t, pins: pins, ReportAgentRequest: &walbridgev1.ReportAgentRequest{
-		Process: &walbridgev1.BrokerProcess{Id: []byte(id), BrokerEpoch: &epoch, ForkedFrom: forkedFrom},
+	return &brokerProcess{t: s.t, pins: pins, history: &history, ReportAgentRequest: &walbridgev1.ReportAgentRequest{
+		Process: &walbridgev1.BrokerProcess{Id: []byte(id), BrokerEpoch: new(history.End() + 1), ForkedFrom: forkedFrom},
 		Report:  &walbridgev1.AgentReport{RetentionPins: pins},
 	}}
 }
 
-// run reports every second, while the metadata offset grows as in an idle cluster.
+// run reports every second.
 func (p *brokerProcess) run(d *testDaemon, duration time.Duration) {
 	for range int(duration.Seconds()) {
-		if p.pins.GetMetadataOffset() > 0 {
-			p.pins.MetadataOffset += 2
+		if p.history != nil {
+			p.history.Describe(p.Process, p.asked)
 		}
 		response, err := d.client.ReportAgent(p.t.Context(), p.ReportAgentRequest)
 		require.NoError(p.t, err)
+		p.asked = response.GetMarkOffsets()
 		if len(response.GetForkedFrom()) > 0 {
 			p.Process.ForkedFrom = response.GetForkedFrom()
 		}
@@ -109,13 +123,28 @@ func (p *brokerProcess) run(d *testDaemon, duration time.Duration) {
 	}
 }
 
-// startOriginal runs a broker whose stored metadata offset ends between 1,100 and 1,250.
+// startOriginal runs a broker until its stored mark is about 10 seconds old.
 func (s *site) startOriginal() (*testDaemon, *brokerProcess) {
-	d, original := s.launch(), s.register("original", 1000)
+	d, original := s.launch(), s.register("original", newHistory(time.Hour))
 	original.run(d, time.Second)
 	d.upload(s.t)
-	original.run(d, 2*time.Minute)
+	original.run(d, 130*time.Second)
 	return d, original
+}
+
+func (s *site) restart(d *testDaemon) *testDaemon {
+	require.NoError(s.t, d.stop())
+	return s.launch()
+}
+
+// storedMark returns the mark in the broker's last pins.
+func (s *site) storedMark() *framev1.Mark {
+	zones, err := quorum.New(s.buckets, quorum.Options{})
+	require.NoError(s.t, err)
+	defer zones.Close()
+	stored, err := catalog.ReadPins(s.t.Context(), zones, cluster)
+	require.NoError(s.t, err)
+	return stored.Marks()[broker]
 }
 
 func (s *site) requireForked(d *testDaemon, want bool) {
@@ -128,7 +157,7 @@ func (s *site) requireForked(d *testDaemon, want bool) {
 		return
 	}
 	wantError(s.t, err, codes.Unavailable, "UNAVAILABLE")
-	require.Equal(s.t, []string{"the cluster is a clone or was restored from snapshots, and needs a new bucket prefix"}, status.GetFaults())
+	require.Equal(s.t, []string{"the cluster is a clone, or was restored or rebuilt, and needs a new bucket prefix"}, status.GetFaults())
 	families, err := s.metrics.Gather()
 	require.NoError(s.t, err)
 	gauges := map[string]float64{}
@@ -143,80 +172,132 @@ func TestForkedBrokerChangesNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newSite(t, "old")
-				d, _ := s.startOriginal()
+				d, original := s.startOriginal()
 				if restartsDaemon {
-					require.NoError(t, d.stop())
-					d = s.launch()
+					d = s.restart(d)
 				}
-				clone := s.register("clone", 1000)
-				clone.pins.MetadataOffset = 5000 // It has caught up before its first report.
+				history := forkOf(original, 30*time.Second)
+				clone := s.register("clone", history)
 				clone.pins.DeletedTopicIds = [][]byte{id16}
-				clone.run(d, time.Second)
+				clone.run(d, 2*time.Second)
 				before := s.objects(cluster)
 
 				clone.run(d, 20*time.Minute)
 				s.requireForked(d, true)
 
-				require.NoError(t, d.stop())
-				d = s.launch()
-				restarted := s.register("restarted", 9000, clone.GetProcess().GetForkedFrom()...)
-				restarted.run(d, 20*time.Minute)
+				d = s.restart(d)
+				trimmed := s.register("trimmed", history, clone.GetProcess().GetForkedFrom()...)
+				trimmed.history = nil
+				trimmed.run(d, 20*time.Minute)
 				s.requireForked(d, true)
 				require.Equal(t, before, s.objects(cluster))
 
 				moved := newSite(t, "new")
 				d = moved.launch()
-				restarted.run(d, time.Second)
+				trimmed.run(d, time.Second)
 				moved.requireForked(d, false)
 			})
 		})
 	}
 }
 
-func TestCopiesWaitUntilARestartedBrokerHasRegistered(t *testing.T) {
+// The snapshot is newer than the last pins, so only the original's next pins reveal the clone.
+func TestYoungCloneWaitsForTheOriginalsNextPins(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, "old")
+		originalDaemon, original := s.startOriginal()
+		cloneDaemon, clone := s.launch(), s.register("clone", forkOf(original, 0))
+		for range 45 {
+			original.run(originalDaemon, time.Second)
+			clone.run(cloneDaemon, time.Second)
+			_, err := cloneDaemon.tryUpload(t.Context())
+			require.Error(t, err)
+			originalDaemon.upload(t)
+		}
+		s.requireForked(cloneDaemon, true)
+	})
+}
+
+func TestWholeClusterWaitsUntilItsLastPinsAreOld(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, "old")
+		d, original := s.startOriginal()
+		d = s.restart(d)
+		quietAt := time.UnixMilli(s.storedMark().GetAppendTimeMs()).Add(75 * time.Second)
+		next := s.register("next", forkOf(original, 0))
+		next.run(d, time.Until(quietAt)-time.Second)
+		status := d.status(t)
+		require.Contains(t, status.GetWaitingFor(), "75 seconds old")
+		require.True(t, status.GetWaitsForHistory())
+		require.False(t, status.GetHistoryForked())
+
+		next.run(d, 3*time.Second)
+		s.requireForked(d, false)
+	})
+}
+
+func TestRebuiltClusterIsAdvisedANewPrefix(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, "old")
 		d, _ := s.startOriginal()
-		starting := s.register("starting", 2000)
-		starting.Process.BrokerEpoch = nil
+		d = s.restart(d)
+		rebuilt := s.register("rebuilt", newHistory(time.Minute))
+		rebuilt.run(d, 25*time.Second)
+		require.Contains(t, d.status(t).GetWaitingFor(), "metadata offset 84 to reach 37")
+		require.False(t, d.status(t).GetHistoryForked())
+		rebuilt.run(d, 10*time.Second)
+		s.requireForked(d, true)
+	})
+}
+
+func TestCopiesWaitUntilARestartedBrokerHasStarted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, "old")
+		d, original := s.startOriginal()
+		starting := s.register("starting", *original.history)
+		starting.history, starting.Process.ReadsMarks = nil, true
 		starting.run(d, time.Second)
 		_, err := d.tryUpload(t.Context())
-		require.ErrorContains(t, err, "report the broker epoch")
+		require.ErrorContains(t, err, "the broker to start")
 
-		starting.Process.BrokerEpoch = new(int64(2000))
+		starting.history = original.history
 		starting.run(d, time.Second)
 		d.upload(t)
 	})
 }
 
 func TestSameHistoryIsNoFork(t *testing.T) {
-	restart := func(s *site, d *testDaemon) *testDaemon {
-		require.NoError(s.t, d.stop())
-		return s.launch()
-	}
 	for name, history := range map[string]func(*site, *testDaemon, *brokerProcess) (*testDaemon, *brokerProcess){
 		"the daemon restarts": func(s *site, d *testDaemon, p *brokerProcess) (*testDaemon, *brokerProcess) {
-			return restart(s, d), p
+			return s.restart(d), p
 		},
 		"the broker restarts": func(s *site, d *testDaemon, p *brokerProcess) (*testDaemon, *brokerProcess) {
-			return d, s.register("next", p.pins.GetMetadataOffset()+1)
+			return d, s.register("next", *p.history)
 		},
-		"both return after a month": func(s *site, d *testDaemon, _ *brokerProcess) (*testDaemon, *brokerProcess) {
+		"the broker restarts with its controller": func(s *site, d *testDaemon, p *brokerProcess) (*testDaemon, *brokerProcess) {
+			time.Sleep(5 * time.Second)
+			return d, s.register("next", forkOf(p, 0))
+		},
+		"both restart under a running controller": func(s *site, d *testDaemon, p *brokerProcess) (*testDaemon, *brokerProcess) {
+			return s.restart(d), s.register("next", *p.history)
+		},
+		"the daemon restarts just after an election": func(s *site, d *testDaemon, p *brokerProcess) (*testDaemon, *brokerProcess) {
+			next := s.register("next", forkOf(p, 0))
+			next.run(d, 4*time.Second)
+			return s.restart(d), next
+		},
+		"all return after a month": func(s *site, d *testDaemon, p *brokerProcess) (*testDaemon, *brokerProcess) {
 			require.NoError(s.t, d.stop())
 			time.Sleep(30 * 24 * time.Hour)
-			return s.launch(), s.register("next", 5_000_000)
+			return s.launch(), s.register("next", forkOf(p, time.Minute))
 		},
-		"a report is delayed": func(_ *site, d *testDaemon, p *brokerProcess) (*testDaemon, *brokerProcess) {
-			p.pins.MetadataOffset -= 100
-			return d, p
-		},
-		"an earlier agent reports no offset": func(s *site, d *testDaemon, p *brokerProcess) (*testDaemon, *brokerProcess) {
-			p.Process, p.pins.MetadataOffset = nil, 0
-			return restart(s, d), p
+		"an earlier agent reports no mark": func(s *site, d *testDaemon, p *brokerProcess) (*testDaemon, *brokerProcess) {
+			p.Process, p.history = nil, nil
+			return s.restart(d), p
 		},
 		"a new host supersedes the daemon": func(s *site, d *testDaemon, p *brokerProcess) (*testDaemon, *brokerProcess) {
 			newHost := s.launch()
-			s.register("restored", 9000).run(newHost, 2*time.Minute)
+			s.register("restored", *p.history).run(newHost, 2*time.Minute)
 			s.requireForked(newHost, false)
 			return d, p
 		},
@@ -226,6 +307,8 @@ func TestSameHistoryIsNoFork(t *testing.T) {
 				s := newSite(t, "old")
 				d, original := s.startOriginal()
 				d, p := history(s, d, original)
+				p.run(d, 3*time.Second)
+				s.requireForked(d, false)
 				p.run(d, 3*time.Minute)
 				s.requireForked(d, false)
 			})
@@ -233,12 +316,25 @@ func TestSameHistoryIsNoFork(t *testing.T) {
 	}
 }
 
+func TestStatusNamesAnAgentWithoutMarks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, "old")
+		d, p := s.startOriginal()
+		require.Empty(t, d.status(t).GetGc().GetBackupError())
+		earlier := s.register("earlier", *p.history)
+		earlier.history = nil
+		earlier.run(d, 2*time.Minute)
+		require.Contains(t, d.status(t).GetGc().GetBackupError(), "the agent reports no mark")
+		require.NotEmpty(t, d.status(t).GetWarnings())
+	})
+}
+
 func TestClusterWithoutABackupCannotFork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, "old")
 		d := s.launch()
-		for _, id := range []string{"original", "snapshot"} {
-			p := s.register(id, 1000)
+		for _, id := range []string{"original", "rebuilt"} {
+			p := s.register(id, newHistory(time.Minute))
 			p.pins.BackupDisabled = true
 			p.run(d, time.Minute)
 		}
@@ -250,7 +346,7 @@ func TestPinsOfTenThousandPartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const partitions, large = 10_000, int64(1) << 50
 		s := newSite(t, "old")
-		d, p := s.launch(), s.register("original", 1000)
+		d, p := s.launch(), s.register("original", newHistory(time.Hour))
 		epochs := slices.Repeat([]*framev1.EpochStart{{Epoch: 1 << 20, StartOffset: large}}, 10)
 		p.pins.Partitions = nil
 		for i := range int32(partitions) {

@@ -41,9 +41,10 @@ var noAgent = Fault{
 }
 
 var historyForked = Fault{
-	Summary: "the cluster is a clone or was restored from snapshots, and needs a new bucket prefix",
+	Summary: "the cluster is a clone, or was restored or rebuilt, and needs a new bucket prefix",
 	Detail:  "the buckets have the backup of another history, so nothing is backed up or relayed, and synchronous acks wait",
-	Remedy:  "on every host of this cluster, set a new prefix in the URL of each bucket and of the archive, and restart the daemon",
+	Remedy: "on every host of this cluster, set a new prefix in the URL of each bucket and of the archive, and restart the daemon; " +
+		releaseRemedy,
 }
 
 // Find returns the daemon's faults. It omits those that only follow from another fault in the list, except a stall.
@@ -70,6 +71,10 @@ func Find(s *walbridgev1.GetStatusResponse) []Fault {
 func findInBuckets(s *walbridgev1.GetStatusResponse) []Fault {
 	if s.GetWaitingFor() != "" {
 		detail := "the daemon is waiting for " + human.ShortError(s.GetWaitingFor())
+		if s.GetWaitsForHistory() {
+			detail += "; until then nothing is backed up, and synchronous acks wait"
+			return []Fault{{Summary: "the daemon is not ready", Detail: detail, Remedy: "the wait ends by itself; " + releaseRemedy}}
+		}
 		return []Fault{bucketFault("the daemon is not ready", detail)}
 	}
 	faults := findInZones(s)
@@ -143,7 +148,9 @@ func listNames(untrusted []string) string {
 const hostRemedy = "if the other hosts are healthy, stop this broker or move its leaders to them"
 
 // stallRemedy ends a stall of the synchronous backup. It first names the remedy that keeps the backup.
-const stallRemedy = hostRemedy + "; otherwise, to release the acks without a backup, remove their topics from walbridge.backup.sync.topics"
+const stallRemedy = hostRemedy + "; otherwise, " + releaseRemedy
+
+const releaseRemedy = "to release the acks without a backup, remove their topics from walbridge.backup.sync.topics"
 
 func findInBackup(s *walbridgev1.GetStatusResponse) []Fault {
 	var faults []Fault

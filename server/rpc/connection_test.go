@@ -46,7 +46,7 @@ func TestUnaryRequestsAreBoundedByConnection(t *testing.T) {
 	s := New(Options{
 		Identity: Identity{ClusterID: "c"}, Logger: slog.New(slog.DiscardHandler), Registerer: prometheus.NewRegistry(),
 	})
-	s.Bind(Broker{Bucket: zones, Relay: new(relay.Relay), Fork: fork.NewDetector("c", nil)})
+	s.Bind(Broker{Bucket: zones, Relay: new(relay.Relay), Fork: fork.NewDetector("c", 1, nil, nil)})
 	g, _ := s.GRPC()
 	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
 	require.NoError(t, err)

@@ -197,12 +197,14 @@ type GetStatusResponse struct {
 	AwaitedWritesPerSecond float64 `protobuf:"fixed64,32,opt,name=awaited_writes_per_second,json=awaitedWritesPerSecond,proto3" json:"awaited_writes_per_second,omitempty"`
 	// Like mean_write_latency, but only of those writes.
 	MeanAwaitedWriteLatency *durationpb.Duration `protobuf:"bytes,33,opt,name=mean_awaited_write_latency,json=meanAwaitedWriteLatency,proto3" json:"mean_awaited_write_latency,omitempty"`
-	// Whether the cluster is a clone, or was restored from snapshots. The daemon then changes nothing in its buckets.
+	// Whether the cluster is a clone, or was restored from snapshots or rebuilt. The daemon then changes nothing in its buckets.
 	HistoryForked bool `protobuf:"varint,34,opt,name=history_forked,json=historyForked,proto3" json:"history_forked,omitempty"`
 	// Unset until the daemon has an incarnation.
-	BackupCheck   *BackupCheckStatus `protobuf:"bytes,36,opt,name=backup_check,json=backupCheck,proto3" json:"backup_check,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	BackupCheck *BackupCheckStatus `protobuf:"bytes,36,opt,name=backup_check,json=backupCheck,proto3" json:"backup_check,omitempty"`
+	// Whether waiting_for is about the broker's history, and not about the buckets.
+	WaitsForHistory bool `protobuf:"varint,37,opt,name=waits_for_history,json=waitsForHistory,proto3" json:"waits_for_history,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *GetStatusResponse) Reset() {
@@ -478,6 +480,13 @@ func (x *GetStatusResponse) GetBackupCheck() *BackupCheckStatus {
 		return x.BackupCheck
 	}
 	return nil
+}
+
+func (x *GetStatusResponse) GetWaitsForHistory() bool {
+	if x != nil {
+		return x.WaitsForHistory
+	}
+	return false
 }
 
 // BackupCheckStatus has the offsets that the broker's backup lacks, of the partitions that it uploads.
@@ -2502,7 +2511,7 @@ const file_walbridge_v1_admin_proto_rawDesc = "" +
 	"\x18walbridge/v1/admin.proto\x12\fwalbridge.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1ewalbridge/frame/v1/frame.proto\x1a\x18walbridge/v1/agent.proto\x1a\x19walbridge/v1/health.proto\x1a\x1bwalbridge/v1/selector.proto\x1a\x18walbridge/v1/state.proto\x1a\x1awalbridge/v1/traffic.proto\"O\n" +
 	"\x10GetStatusRequest\x12\x16\n" +
 	"\x06topics\x18\x01 \x01(\bR\x06topics\x12#\n" +
-	"\rcheck_buckets\x18\x02 \x01(\bR\fcheckBuckets\"\x98\f\n" +
+	"\rcheck_buckets\x18\x02 \x01(\bR\fcheckBuckets\"\xc4\f\n" +
 	"\x11GetStatusResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x1d\n" +
 	"\n" +
@@ -2542,7 +2551,8 @@ const file_walbridge_v1_admin_proto_rawDesc = "" +
 	"\x19awaited_writes_per_second\x18  \x01(\x01R\x16awaitedWritesPerSecond\x12V\n" +
 	"\x1amean_awaited_write_latency\x18! \x01(\v2\x19.google.protobuf.DurationR\x17meanAwaitedWriteLatency\x12%\n" +
 	"\x0ehistory_forked\x18\" \x01(\bR\rhistoryForked\x12B\n" +
-	"\fbackup_check\x18$ \x01(\v2\x1f.walbridge.v1.BackupCheckStatusR\vbackupCheckB\x1a\n" +
+	"\fbackup_check\x18$ \x01(\v2\x1f.walbridge.v1.BackupCheckStatusR\vbackupCheck\x12*\n" +
+	"\x11waits_for_history\x18% \x01(\bR\x0fwaitsForHistoryB\x1a\n" +
 	"\x18_write_dollars_per_month\"\xb0\x02\n" +
 	"\x11BackupCheckStatus\x124\n" +
 	"\achecked\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\achecked\x12\x14\n" +

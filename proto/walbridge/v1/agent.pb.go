@@ -820,7 +820,9 @@ type ReportAgentResponse struct {
 	// Always set by a daemon that can release the copies of compacted partitions. The agent begins no copy without it.
 	AcceptsCopies bool `protobuf:"varint,4,opt,name=accepts_copies,json=acceptsCopies,proto3" json:"accepts_copies,omitempty"`
 	// The ids of the copies whose pins are in a quorum of buckets, except those that had begun when the pins were stored.
-	PinnedCopies  [][]byte `protobuf:"bytes,5,rep,name=pinned_copies,json=pinnedCopies,proto3" json:"pinned_copies,omitempty"`
+	PinnedCopies [][]byte `protobuf:"bytes,5,rep,name=pinned_copies,json=pinnedCopies,proto3" json:"pinned_copies,omitempty"`
+	// The offsets of the stored marks, for BrokerProcess.found.
+	MarkOffsets   []int64 `protobuf:"varint,7,rep,packed,name=mark_offsets,json=markOffsets,proto3" json:"mark_offsets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -886,6 +888,13 @@ func (x *ReportAgentResponse) GetAcceptsCopies() bool {
 func (x *ReportAgentResponse) GetPinnedCopies() [][]byte {
 	if x != nil {
 		return x.PinnedCopies
+	}
+	return nil
+}
+
+func (x *ReportAgentResponse) GetMarkOffsets() []int64 {
+	if x != nil {
+		return x.MarkOffsets
 	}
 	return nil
 }
@@ -1114,7 +1123,13 @@ type BrokerProcess struct {
 	// The offset of its registration in the metadata log. It is unset until the process has registered.
 	BrokerEpoch *int64 `protobuf:"varint,2,opt,name=broker_epoch,json=brokerEpoch,proto3,oneof" json:"broker_epoch,omitempty"`
 	// The places of the backups that have another history than the broker, as ReportAgentResponse has named them.
-	ForkedFrom    []string `protobuf:"bytes,3,rep,name=forked_from,json=forkedFrom,proto3" json:"forked_from,omitempty"`
+	ForkedFrom []string `protobuf:"bytes,3,rep,name=forked_from,json=forkedFrom,proto3" json:"forked_from,omitempty"`
+	// Set by an agent that reports the next two fields once its broker has started.
+	ReadsMarks bool `protobuf:"varint,4,opt,name=reads_marks,json=readsMarks,proto3" json:"reads_marks,omitempty"`
+	// The last batch of the metadata log that the broker had applied after the agent had read the report's pins.
+	Applied *v1.Mark `protobuf:"bytes,5,opt,name=applied,proto3" json:"applied,omitempty"`
+	// What the broker's metadata log has at the mark_offsets of the last response, without the offsets that it has not applied.
+	Found         []*v1.Mark `protobuf:"bytes,6,rep,name=found,proto3" json:"found,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1166,6 +1181,27 @@ func (x *BrokerProcess) GetBrokerEpoch() int64 {
 func (x *BrokerProcess) GetForkedFrom() []string {
 	if x != nil {
 		return x.ForkedFrom
+	}
+	return nil
+}
+
+func (x *BrokerProcess) GetReadsMarks() bool {
+	if x != nil {
+		return x.ReadsMarks
+	}
+	return false
+}
+
+func (x *BrokerProcess) GetApplied() *v1.Mark {
+	if x != nil {
+		return x.Applied
+	}
+	return nil
+}
+
+func (x *BrokerProcess) GetFound() []*v1.Mark {
+	if x != nil {
+		return x.Found
 	}
 	return nil
 }
@@ -1412,7 +1448,7 @@ type RetentionPins struct {
 	ReportedAtMs int64 `protobuf:"varint,4,opt,name=reported_at_ms,json=reportedAtMs,proto3" json:"reported_at_ms,omitempty"`
 	// Set if the broker selects no topic. The daemon then stores the pins only if the buckets already have the cluster's pins.
 	BackupDisabled bool `protobuf:"varint,5,opt,name=backup_disabled,json=backupDisabled,proto3" json:"backup_disabled,omitempty"`
-	// The offset in the metadata log that the broker had applied, or 0 if it is unknown.
+	// Only earlier agents set this field, and the daemon ignores it.
 	MetadataOffset int64 `protobuf:"varint,6,opt,name=metadata_offset,json=metadataOffset,proto3" json:"metadata_offset,omitempty"`
 	// The value that a topic inherits from this broker for each setting.
 	TopicDefaults map[string]string `protobuf:"bytes,7,rep,name=topic_defaults,json=topicDefaults,proto3" json:"topic_defaults,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -1710,14 +1746,15 @@ const file_walbridge_v1_agent_proto_rawDesc = "" +
 	"\x12ReportAgentRequest\x121\n" +
 	"\x06report\x18\x01 \x01(\v2\x19.walbridge.v1.AgentReportR\x06report\x12.\n" +
 	"\x05state\x18\x02 \x01(\v2\x18.walbridge.v1.AgentStateR\x05state\x125\n" +
-	"\aprocess\x18\x03 \x01(\v2\x1b.walbridge.v1.BrokerProcessR\aprocess\"\xef\x01\n" +
+	"\aprocess\x18\x03 \x01(\v2\x1b.walbridge.v1.BrokerProcessR\aprocess\"\x92\x02\n" +
 	"\x13ReportAgentResponse\x12\x1f\n" +
 	"\vforked_from\x18\x01 \x03(\tR\n" +
 	"forkedFrom\x129\n" +
 	"\breupload\x18\x02 \x01(\v2\x1d.walbridge.v1.ReuploadRequestR\breupload\x120\n" +
 	"\x14accepts_changed_pins\x18\x03 \x01(\bR\x12acceptsChangedPins\x12%\n" +
 	"\x0eaccepts_copies\x18\x04 \x01(\bR\racceptsCopies\x12#\n" +
-	"\rpinned_copies\x18\x05 \x03(\fR\fpinnedCopies\"U\n" +
+	"\rpinned_copies\x18\x05 \x03(\fR\fpinnedCopies\x12!\n" +
+	"\fmark_offsets\x18\a \x03(\x03R\vmarkOffsets\"U\n" +
 	"\x0fReuploadRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x122\n" +
 	"\x06ranges\x18\x02 \x03(\v2\x1a.walbridge.v1.MissingRangeR\x06ranges\"\x8b\x01\n" +
@@ -1730,12 +1767,16 @@ const file_walbridge_v1_agent_proto_rawDesc = "" +
 	"\x1aReportAgentInChunksRequest\x12\x14\n" +
 	"\x05chunk\x18\x01 \x01(\fR\x05chunk\"\\\n" +
 	"\x1bReportAgentInChunksResponse\x12=\n" +
-	"\bresponse\x18\x01 \x01(\v2!.walbridge.v1.ReportAgentResponseR\bresponse\"y\n" +
+	"\bresponse\x18\x01 \x01(\v2!.walbridge.v1.ReportAgentResponseR\bresponse\"\xfe\x01\n" +
 	"\rBrokerProcess\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12&\n" +
 	"\fbroker_epoch\x18\x02 \x01(\x03H\x00R\vbrokerEpoch\x88\x01\x01\x12\x1f\n" +
 	"\vforked_from\x18\x03 \x03(\tR\n" +
-	"forkedFromB\x0f\n" +
+	"forkedFrom\x12\x1f\n" +
+	"\vreads_marks\x18\x04 \x01(\bR\n" +
+	"readsMarks\x122\n" +
+	"\aapplied\x18\x05 \x01(\v2\x18.walbridge.frame.v1.MarkR\aapplied\x12.\n" +
+	"\x05found\x18\x06 \x03(\v2\x18.walbridge.frame.v1.MarkR\x05foundB\x0f\n" +
 	"\r_broker_epoch\"\x90\x05\n" +
 	"\vAgentReport\x12\x1e\n" +
 	"\n" +
@@ -1842,7 +1883,8 @@ var file_walbridge_v1_agent_proto_goTypes = []any{
 	(*ClientTraffic)(nil),               // 24: walbridge.v1.ClientTraffic
 	(*FollowerState)(nil),               // 25: walbridge.v1.FollowerState
 	(*AgentState)(nil),                  // 26: walbridge.v1.AgentState
-	(*v1.Pin)(nil),                      // 27: walbridge.frame.v1.Pin
+	(*v1.Mark)(nil),                     // 27: walbridge.frame.v1.Mark
+	(*v1.Pin)(nil),                      // 28: walbridge.frame.v1.Pin
 }
 var file_walbridge_v1_agent_proto_depIdxs = []int32{
 	21, // 0: walbridge.v1.SessionRequest.racks:type_name -> walbridge.v1.SessionRequest.RacksEntry
@@ -1862,24 +1904,26 @@ var file_walbridge_v1_agent_proto_depIdxs = []int32{
 	11, // 14: walbridge.v1.ReportAgentResponse.reupload:type_name -> walbridge.v1.ReuploadRequest
 	12, // 15: walbridge.v1.ReuploadRequest.ranges:type_name -> walbridge.v1.MissingRange
 	10, // 16: walbridge.v1.ReportAgentInChunksResponse.response:type_name -> walbridge.v1.ReportAgentResponse
-	20, // 17: walbridge.v1.AgentReport.ineligible_topics:type_name -> walbridge.v1.IneligibleTopic
-	18, // 18: walbridge.v1.AgentReport.retention_pins:type_name -> walbridge.v1.RetentionPins
-	17, // 19: walbridge.v1.AgentReport.sync_partitions:type_name -> walbridge.v1.SyncPartition
-	19, // 20: walbridge.v1.AgentReport.rejected_sections:type_name -> walbridge.v1.RejectedSection
-	18, // 21: walbridge.v1.AgentReport.changed_pins:type_name -> walbridge.v1.RetentionPins
-	27, // 22: walbridge.v1.RetentionPins.partitions:type_name -> walbridge.frame.v1.Pin
-	23, // 23: walbridge.v1.RetentionPins.topic_defaults:type_name -> walbridge.v1.RetentionPins.TopicDefaultsEntry
-	1,  // 24: walbridge.v1.AgentService.Session:input_type -> walbridge.v1.SessionRequest
-	9,  // 25: walbridge.v1.AgentService.ReportAgent:input_type -> walbridge.v1.ReportAgentRequest
-	13, // 26: walbridge.v1.AgentService.ReportAgentInChunks:input_type -> walbridge.v1.ReportAgentInChunksRequest
-	8,  // 27: walbridge.v1.AgentService.Session:output_type -> walbridge.v1.SessionResponse
-	10, // 28: walbridge.v1.AgentService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
-	14, // 29: walbridge.v1.AgentService.ReportAgentInChunks:output_type -> walbridge.v1.ReportAgentInChunksResponse
-	27, // [27:30] is the sub-list for method output_type
-	24, // [24:27] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	27, // 17: walbridge.v1.BrokerProcess.applied:type_name -> walbridge.frame.v1.Mark
+	27, // 18: walbridge.v1.BrokerProcess.found:type_name -> walbridge.frame.v1.Mark
+	20, // 19: walbridge.v1.AgentReport.ineligible_topics:type_name -> walbridge.v1.IneligibleTopic
+	18, // 20: walbridge.v1.AgentReport.retention_pins:type_name -> walbridge.v1.RetentionPins
+	17, // 21: walbridge.v1.AgentReport.sync_partitions:type_name -> walbridge.v1.SyncPartition
+	19, // 22: walbridge.v1.AgentReport.rejected_sections:type_name -> walbridge.v1.RejectedSection
+	18, // 23: walbridge.v1.AgentReport.changed_pins:type_name -> walbridge.v1.RetentionPins
+	28, // 24: walbridge.v1.RetentionPins.partitions:type_name -> walbridge.frame.v1.Pin
+	23, // 25: walbridge.v1.RetentionPins.topic_defaults:type_name -> walbridge.v1.RetentionPins.TopicDefaultsEntry
+	1,  // 26: walbridge.v1.AgentService.Session:input_type -> walbridge.v1.SessionRequest
+	9,  // 27: walbridge.v1.AgentService.ReportAgent:input_type -> walbridge.v1.ReportAgentRequest
+	13, // 28: walbridge.v1.AgentService.ReportAgentInChunks:input_type -> walbridge.v1.ReportAgentInChunksRequest
+	8,  // 29: walbridge.v1.AgentService.Session:output_type -> walbridge.v1.SessionResponse
+	10, // 30: walbridge.v1.AgentService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
+	14, // 31: walbridge.v1.AgentService.ReportAgentInChunks:output_type -> walbridge.v1.ReportAgentInChunksResponse
+	29, // [29:32] is the sub-list for method output_type
+	26, // [26:29] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_agent_proto_init() }

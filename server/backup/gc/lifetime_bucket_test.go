@@ -64,14 +64,12 @@ func (c *storedCopy) isDurable() bool {
 func (h *history) judgeErasure(c *storedCopy, by *process) {
 	h.erasedCopies++
 	p := c.partition
-	// After a rollback, only the daemon of a partition's leader can tell that the partition's pins are wrong.
-	isExcused := h.isRolledBack && by.host != p.leader && !slices.Contains(h.commands, by)
 	switch {
-	case isExcused || h.t.Failed():
+	case h.t.Failed():
 	case c.droppedAt.IsZero():
 		h.t.Errorf("minute %d: daemon %d erased offset %d of %s of broker %d, which Kafka requires", h.minute, by.host.id, c.offset, p, c.broker)
 	case c.offset < p.erasedBefore:
-	case time.Since(c.droppedAt) < shortDay && !p.topic.wasRequiredAgain:
+	case time.Since(c.droppedAt) < shortDay:
 		h.t.Errorf("minute %d: daemon %d erased offset %d of %s of broker %d, which Kafka dropped only %v ago",
 			h.minute, by.host.id, c.offset, p, c.broker, time.Since(c.droppedAt))
 	}

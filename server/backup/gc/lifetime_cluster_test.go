@@ -35,8 +35,6 @@ type topic struct {
 	retention, segment, recordBytes int
 
 	isSelected, isReplicated, isTiered, isDeleted bool
-	// wasRequiredAgain is set once a log start offset has decreased. The day of grace does not start again for such records.
-	wasRequiredAgain bool
 	// isDeletionStored is set once a daemon has had the time to store the deletion. GC retains a topic whose deletion no agent saw.
 	isDeletionStored bool
 }
@@ -158,8 +156,6 @@ type process struct {
 	report    atomic.Pointer[pins.Report]
 	// requestsUntilCrash is 0 if no crash is planned.
 	requestsUntilCrash int
-	// wasZombie is set if the daemon has had a report of a zombie.
-	wasZombie bool
 	// deletionMinutes counts the minutes with healthy buckets in which the daemon has known of each deletion.
 	deletionMinutes map[*topic]int
 

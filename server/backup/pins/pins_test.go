@@ -1,6 +1,6 @@
 package pins
 
-// Package gc tests the writes and the rollback guard by their effect on the records.
+// Package gc tests the writes by their effect on the records.
 
 import (
 	"context"
@@ -15,8 +15,10 @@ import (
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/quorum"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
+	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
+	"github.com/walbridge/walbridge/server/backup/fork"
 )
 
 // leaderOf returns the pins of a broker that leads one partition.
@@ -28,32 +30,34 @@ func newKeeper(store catalog.Store, report *Report) *Keeper {
 	return New(Options{ClusterID: catalogtest.Cluster, BrokerID: 1, Store: store, Retention: time.Hour, Report: func() Report { return *report }})
 }
 
-// Broker 2 has stored the pin of epoch 5.
 func TestRead(t *testing.T) {
+	stored := &framev1.Mark{Offset: 10, Epoch: 1, AppendTimeMs: 1000}
+	other := &framev1.Mark{Offset: 10, Epoch: 1, AppendTimeMs: 2000}
+	withLog := func(found *framev1.Mark) *walbridgev1.BrokerProcess {
+		return &walbridgev1.BrokerProcess{ReadsMarks: true, Applied: found, Found: []*framev1.Mark{found}}
+	}
 	for name, tc := range map[string]struct {
-		report                  Report
-		atOnce, afterSixMinutes error
+		process *walbridgev1.BrokerProcess
+		pins    *framev1.PinSet
+		want    error
 	}{
-		"the broker leads nothing":     {report: Report{Pins: &framev1.PinSet{}}},
-		"the broker is a later leader": {report: Report{Pins: leaderOf(6)}},
-		"no report":                    {atOnce: ErrUnconfirmed, afterSixMinutes: ErrUnconfirmed},
-		"a stopped former leader":      {report: Report{Pins: leaderOf(4), Age: time.Minute}, atOnce: ErrUnconfirmed, afterSixMinutes: ErrUnconfirmed},
-		"a live former leader":         {report: Report{Pins: leaderOf(4)}, atOnce: ErrUnconfirmed, afterSixMinutes: ErrRolledBack},
+		"the same history":       {process: withLog(stored), pins: &framev1.PinSet{Mark: stored}},
+		"no pins are reported":   {process: withLog(stored), want: ErrUnconfirmed},
+		"another history":        {process: withLog(other), pins: &framev1.PinSet{Mark: other}, want: ErrUnconfirmed},
+		"the broker is behind":   {process: withLog(&framev1.Mark{Offset: 9}), pins: &framev1.PinSet{}, want: ErrUnconfirmed},
+		"an agent without marks": {pins: &framev1.PinSet{}, want: ErrNoMark},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				f := catalogtest.New(t)
-				for zone := range f.Buckets {
-					f.Put(zone, "c/pins/2-0", catalog.MarshalChecksummed(leaderOf(5)))
-				}
-				k := newKeeper(f.Quorum(), &tc.report)
-				for _, want := range []error{tc.atOnce, tc.afterSixMinutes} {
-					reading := k.Read(t.Context())
-					require.ErrorIs(t, reading.Err, want)
-					require.Equal(t, want == nil, reading.Usable != nil)
-					time.Sleep(6 * time.Minute)
-				}
-			})
+			f := catalogtest.New(t)
+			for zone := range f.Buckets {
+				f.Put(zone, "c/pins/2-0", catalog.MarshalChecksummed(&framev1.PinSet{Mark: stored}))
+			}
+			k := newKeeper(f.Quorum(), &Report{Pins: tc.pins})
+			k.opts.Fork = fork.NewDetector(catalogtest.Cluster, 1, nil, k.opts.Logger)
+			k.opts.Fork.Observe(tc.process)
+			reading := k.Read(t.Context())
+			require.ErrorIs(t, reading.Err, tc.want)
+			require.Equal(t, tc.want == nil, reading.Usable != nil)
 		})
 	}
 }
@@ -114,18 +118,6 @@ func TestACopyMayBeginOnlyOnceItsPinIsStored(t *testing.T) {
 	_, err = k.write(t.Context(), &framev1.PinSet{}, pinsWrite{}, catalog.DeletionExpiry{})
 	require.NoError(t, err)
 	require.Zero(t, k.Copies(), "the broker no longer leads the partition")
-}
-
-// An isolated former leader still reports its copy.
-func TestAReleasedCopyIsNoRollback(t *testing.T) {
-	f := catalogtest.New(t)
-	released := catalogtest.CopyPin(1, 1, 10)
-	stored := &framev1.PinSet{DeletedTopics: []*framev1.DeletedTopic{{TopicId: released.GetTopicId()}}}
-	for zone := range f.Buckets {
-		f.Put(zone, "c/pins/2-0", catalog.MarshalChecksummed(stored))
-	}
-	k := newKeeper(f.Quorum(), &Report{Pins: &framev1.PinSet{Partitions: []*framev1.Pin{released}}})
-	require.NoError(t, k.Read(t.Context()).Err)
 }
 
 func TestANewGroupIsStoredAtOnce(t *testing.T) {

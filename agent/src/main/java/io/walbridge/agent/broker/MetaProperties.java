@@ -37,10 +37,7 @@ public final class MetaProperties {
     /** Returns the cluster id from the first readable log directory. */
     public static String clusterId(Map<String, ?> broker) throws IOException {
         List<Path> directories = new ArrayList<>(logDirs(broker));
-        Object metadataLogDir = broker.get("metadata.log.dir");
-        if (metadataLogDir != null) {
-            directories.add(Path.of(metadataLogDir.toString().trim()));
-        }
+        directories.add(metadataLogDir(broker));
         IOException failure = null;
         for (Path directory : directories) {
             try {
@@ -87,5 +84,11 @@ public final class MetaProperties {
             list = Objects.requireNonNullElse(broker.get("log.dir"), DEFAULT_LOG_DIR);
         }
         return Arrays.stream(list.toString().split(",")).map(String::trim).map(Path::of).toList();
+    }
+
+    /** Returns the directory with the cluster's metadata log. */
+    public static Path metadataLogDir(Map<String, ?> broker) {
+        Object configured = broker.get("metadata.log.dir");
+        return configured == null ? logDirs(broker).get(0) : Path.of(configured.toString().trim());
     }
 }

@@ -170,11 +170,10 @@ class PinReporterTest extends UploadTest {
         assertEquals(partition.end(), pins().get(0).getRecentEpochs(3).getStartOffset());
     }
 
-    /** The offset of a replaced process can exceed the epoch of its replacement, which would then look like a clone. */
     @Test
-    void aReplacedBrokerReportsNoMetadataOffset() {
+    void aReplacedBrokerReportsNoPins() {
         start();
-        assertEquals(broker.metadataOffset(), manager.pins().orElseThrow().getMetadataOffset());
+        assertTrue(manager.pins().isPresent());
         broker.replaced = true;
         assertEquals(Optional.empty(), manager.pins());
     }
