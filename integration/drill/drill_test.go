@@ -72,8 +72,7 @@ func (d *drill) live() {
 	for _, u := range d.plan.upheavals {
 		d.runRound(u)
 	}
-	isCloned := d.plan.allows(hotClone) && d.plan.isWide
-	if isCloned {
+	if d.plan.isWide {
 		d.snapshotDisks()
 	}
 	d.eraseSome(func(others []*life) {
@@ -83,7 +82,7 @@ func (d *drill) live() {
 	})
 	d.runApplications()
 	d.loseCluster()
-	if isCloned {
+	if d.plan.isWide {
 		d.runClone()
 	}
 	d.source.Close()

@@ -7,8 +7,6 @@ package drill_test
 type ingredient string
 
 const (
-	hotClone ingredient = "clone"
-
 	lossDuringCopy   ingredient = "loss-during-copy"
 	trimmedTable     ingredient = "trimmed-table"
 	emptiedLog       ingredient = "emptied-log"
@@ -25,8 +23,6 @@ const (
 
 // knownFaults describes what fails with each ingredient.
 var knownFaults = map[ingredient]string{
-	hotClone: "a clone is accepted once its metadata offset has caught up, and the original is then refused",
-
 	lossDuringCopy:   "until a new leader's copy is complete, a table lacks its newest records, and no check heals that copy",
 	trimmedTable:     "--include-deleted does not return the deleted rows of a table",
 	emptiedLog:       "--include-deleted calls the records of a log superseded if that was emptied before an election",
