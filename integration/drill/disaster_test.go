@@ -6,11 +6,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -18,7 +16,6 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/oracle"
-	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
@@ -36,7 +33,7 @@ type loss struct {
 func (d *drill) loseCluster() {
 	time.Sleep(time.Duration(d.random.IntN(2000)) * time.Millisecond) // The last writes may or may not be uploaded.
 	l := loss{occasion: fmt.Sprint("after loss ", len(d.losses)+1), dir: filepath.Join(d.dir, fmt.Sprint("loss-", len(d.losses)+1))}
-	copyFrozen(d.t, d.bucketsDir, l.dir, d.source.Zones[0].Daemon, d.source.Zones[1].Daemon)
+	fixture.CopyFrozen(d.t, d.bucketsDir, l.dir, d.source.Zones[0].Daemon, d.source.Zones[1].Daemon)
 	d.logf("loss %d of the cluster", len(d.losses)+1)
 	d.writeConfig(l.dir)
 	d.eachExisting(func(l *life, ctx context.Context) error { return l.observe(ctx, nil) })
@@ -46,27 +43,6 @@ func (d *drill) loseCluster() {
 		}
 	}
 	d.losses = append(d.losses, l)
-}
-
-// writer is a process that changes files.
-type writer interface {
-	PID() int
-	ExitErr() error
-	Pause() error
-	Resume() error
-}
-
-// copyFrozen copies a directory as it is at one instant.
-func copyFrozen[W writer](t *testing.T, from, to string, writers ...W) {
-	running := slices.DeleteFunc(writers, func(w W) bool { return w.ExitErr() != nil })
-	for _, w := range running {
-		require.NoError(t, errors.Join(w.Pause(), process.AwaitPaused(t.Context(), w.PID())))
-	}
-	require.NoError(t, os.MkdirAll(filepath.Dir(to), 0o755))
-	fixture.Run(t, "cp", "-a", from, to)
-	for _, w := range running {
-		require.NoError(t, w.Resume())
-	}
 }
 
 // rehearse starts the target cluster, and brings each loss so far back into it. It leaves the target empty.
@@ -176,7 +152,7 @@ const cloneName = "clone"
 
 // snapshotDisks copies the disks of the running cluster at one instant.
 func (d *drill) snapshotDisks() {
-	copyFrozen(d.t, filepath.Join(d.source.Dir, "kafka"), filepath.Join(d.dir, cloneName, "kafka"), d.source.Cluster.Cluster.Nodes()...)
+	fixture.CopyFrozen(d.t, filepath.Join(d.source.Dir, "kafka"), filepath.Join(d.dir, cloneName, "kafka"), d.source.Cluster.Cluster.Nodes()...)
 	d.logf("the disks are copied")
 	d.awaitInSync()
 }

@@ -5,9 +5,9 @@ package recovery_test
 import (
 	"context"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -16,87 +16,162 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/walbridge/walbridge/backends/file"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
+	"github.com/walbridge/walbridge/integration/harness/kafka"
+	"github.com/walbridge/walbridge/integration/harness/socketdir"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
+	"github.com/walbridge/walbridge/server/write/incarnation"
 )
 
-// TestForkedHistory restores a broker from a snapshot that is only seconds old. That broker is also a clone of the original.
+const (
+	// Broker 1 leads both topics, and the acks of forkOrders wait for the backup.
+	forkOrders, forkPayments = "orders", "payments"
+	newPrefixAdvice          = "needs a new bucket prefix"
+)
+
+// TestForkedHistory clones a running cluster, so the clone's broker starts as after a kill. The elections of 1,000 partitions take the
+// clone's metadata offset beyond the one in the pins, before its broker has even registered.
 func TestForkedHistory(t *testing.T) {
-	const orders, payments, forked = "orders", "payments", "needs a new bucket prefix"
-	ctx := t.Context()
-	c := fixture.Start(t, testbed.Config{Zones: 1, Upload: orders + "," + payments})
-	zone := c.Zones[0]
-	logDir, snapshot := zone.Broker.LogDirs[0], filepath.Join(c.Dir, "snapshot")
-	restartBroker := func(whileDown func()) {
-		require.NoError(t, zone.Broker.Stop(fixture.Deadline(t, time.Minute)))
-		whileDown()
-		require.NoError(t, zone.Broker.Start(ctx))
-		awaitLeaders(t, c, orders)
-	}
-	restartDaemon := func() {
-		require.NoError(t, zone.Daemon.Stop(fixture.Deadline(t, time.Minute)))
-		require.NoError(t, zone.Daemon.Launch())
-	}
-	produce := func(topic string, values []string) { produceValues(t, newClient(t, c), topic, values) }
-	replay := func(topic, toTopic string) []string {
-		out, err := zone.Daemon.Run(ctx, "backup", "replay", "--bootstrap-server", zone.Broker.Address(), "--topic", topic, "--to-topic", toTopic)
-		require.NoError(t, err, "%s", out)
-		return readValues(t, c, toTopic, 0)
-	}
-	awaitFork := func() {
-		fixture.Eventually(t, "the status asks for a new prefix", func(ctx context.Context) error {
-			out, _ := zone.Daemon.Run(ctx, "status")
-			return fixture.ErrorUnless(strings.Contains(string(out), forked), "%s", out)
-		})
-	}
-	shared, rolledBack, later := numbered("shared-", 50, 0), numbered("rolled-back-", 100, 0), numbered("later-", 150, 0)
-
-	for _, topic := range []string{orders, payments} {
-		createTopic(t, c, topic, 1)
-		produce(topic, shared)
-	}
-	restartBroker(func() { fixture.Run(t, "cp", "-a", logDir, snapshot) })
-	produce(orders, rolledBack)
-	awaitPinnedEnd(t, c, orders, 150)
-	awaitExport(t, c, zone, orders)
-
-	restartBroker(func() {
-		deleteDirs(t, logDir)
-		require.NoError(t, os.Rename(snapshot, logDir))
-	})
-	produce(orders, later)
-	requireValues(t, slices.Concat(shared, rolledBack), replay(orders, "original-orders"))
-	awaitFork()
-	doctor, err := zone.Daemon.Run(ctx, "doctor")
+	o := startOriginal(t, kafka.Config{SeparateController: true}, 1, 1000)
+	clone := o.requireRefusal(t, o.snapshot(t), 1)
+	zone := clone.Zones[0]
+	doctor, err := zone.Daemon.Run(t.Context(), "doctor")
 	require.Error(t, err)
-	require.Contains(t, string(doctor), forked)
-	gauge, err := zone.Daemon.Metric(ctx, "walbridge_server_history_forked")
+	require.Contains(t, string(doctor), newPrefixAdvice)
+	gauge, err := zone.Daemon.Metric(t.Context(), "walbridge_server_history_forked")
 	require.NoError(t, err)
 	require.EqualValues(t, 1, gauge)
+	require.FileExists(t, filepath.Join(zone.Broker.LogDirs[0], "walbridge-forked-from"))
+	requireValues(t, o.payments, replayAsCopy(t, o.Cluster, forkPayments))
 
-	t.Log("The verdict outlasts a restart, by which the metadata offset has caught up.")
-	require.NoError(t, c.CreateTopic(ctx, "advances-the-offset", 100, nil))
-	original := c.Buckets[0].Keys()
-	deleteTopic(t, c, payments)
-	restartBroker(restartDaemon)
-	awaitFork()
-	selectSyncTopics(t, c, orders)
-	awaitSyncStatus(t, zone, 1, 0)
+	o.requireNewPrefixHelps(t, clone)
+}
+
+// original is a cluster whose buckets its forks use too.
+type original struct {
+	*fixture.Cluster
+	config testbed.Config
+	// payments has the values of forkPayments.
+	payments []string
+}
+
+// startOriginal returns when the pins have both topics. The cluster also has some unselected partitions.
+func startOriginal(t *testing.T, nodes kafka.Config, brokers, partitions int) *original {
+	const partitionsPerTopic = 100
+	properties := map[string]string{syncTopicsKey: forkOrders}
+	maps.Copy(properties, nodes.Properties)
+	nodes.Heap, nodes.Properties = "1g", properties
+	o := &original{payments: numbered("payment-", 50, 0), config: testbed.Config{
+		Zones: 1, Brokers: brokers, NoProxies: true, ZonesDir: t.TempDir(), Upload: forkPayments, Kafka: nodes,
+	}}
+	o.Cluster = fixture.Start(t, o.config)
+	o.config.Kafka.ID = o.Cluster.Cluster.ID
+	for _, name := range numbered("unselected-", partitions/partitionsPerTopic, 0) {
+		createTopic(t, o.Cluster, name, slices.Repeat([]int32{1}, partitionsPerTopic)...)
+	}
+	createTopic(t, o.Cluster, forkOrders, 1)
+	createTopic(t, o.Cluster, forkPayments, 1)
+	produceValues(t, newClient(t, o.Cluster), forkPayments, o.payments)
+	o.requireAcks(t)
+	awaitVerify(t, o.Zones[0], 0, forkPayments)
+	return o
+}
+
+// snapshot copies the disks of all nodes, which may be running, and returns the directory for a testbed.
+func (o *original) snapshot(t *testing.T) string {
+	dir := socketdir.New(t)
+	fixture.CopyFrozen(t, filepath.Join(o.Dir, "kafka"), filepath.Join(dir, "kafka"), o.Cluster.Cluster.Nodes()...)
+	return dir
+}
+
+// startFork starts a cluster with the original's ID and buckets. The nodes whose disks are not in dir start with empty ones.
+func (o *original) startFork(t *testing.T, dir string, brokers int) *fixture.Cluster {
+	config := o.config
+	config.Dir, config.Brokers = dir, brokers
+	return fixture.Start(t, config)
+}
+
+// requireRefusal starts a clone that deletes a topic. It must claim nothing, and the original must not notice it.
+func (o *original) requireRefusal(t *testing.T, dir string, brokers int) *fixture.Cluster {
+	claims := o.claims(t, brokers)
+	clone := o.startFork(t, dir, brokers)
+	awaitLeaders(t, clone, forkOrders)
+	deleteTopic(t, clone, forkPayments)
+	o.storePins(t)
+	for _, z := range clone.Zones {
+		awaitStatus(t, z, newPrefixAdvice)
+	}
+	require.Subset(t, claims, o.claims(t, brokers))
+
+	o.requireAcks(t)
+	restartDaemon(t, o.Zones[0])
+	o.requireAcks(t)
+	return clone
+}
+
+// requireNewPrefixHelps checks that the acks of a refused cluster wait until its daemons have a backup of their own.
+func (o *original) requireNewPrefixHelps(t *testing.T, fork *fixture.Cluster) {
+	before := readValues(t, fork, forkOrders, 0)
 	acked := make(chan error, 1)
-	record := &kgo.Record{Topic: orders, Value: []byte("synchronous")}
-	newClient(t, c).Produce(fixture.Deadline(t, 2*time.Minute), record, func(_ *kgo.Record, err error) { acked <- err })
-	requireValues(t, shared, replay(payments, "original-payments"))
+	record := &kgo.Record{Topic: forkOrders, Value: []byte("of the fork")}
+	newClient(t, fork).Produce(fixture.Deadline(t, 2*time.Minute), record, func(_ *kgo.Record, err error) { acked <- err })
+	awaitStatus(t, fork.Zones[0], "synchronous acks wait")
+	time.Sleep(2 * time.Second) // Only an ack would be an event to wait for.
 	require.Empty(t, acked, "a synchronous record is acknowledged without a backup")
-	require.ElementsMatch(t, original, c.Buckets[0].Keys())
 
-	t.Log("A new prefix begins a new backup, without a restart of the broker.")
-	withPrefix := regexp.MustCompile(`(s3://[^/?]+)`).ReplaceAllString(fixture.ReadFile(t, zone.Daemon.ConfigFile()), "$1/new")
-	require.NoError(t, os.WriteFile(zone.Daemon.ConfigFile(), []byte(withPrefix), 0o600))
-	restartDaemon()
+	moved := filepath.Join(o.bucketDir(), "new")
+	require.NoError(t, file.Init(moved))
+	for _, z := range fork.Zones {
+		config := strings.Replace(fixture.ReadFile(t, z.Daemon.ConfigFile()), o.bucketDir(), moved, 1)
+		require.NoError(t, os.WriteFile(z.Daemon.ConfigFile(), []byte(config), 0o600))
+		restartDaemon(t, z)
+	}
 	require.NoError(t, <-acked)
-	fixture.Eventually(t, "the new backup is complete", func(ctx context.Context) error {
-		out, err := zone.Daemon.Run(ctx, "backup", "verify")
-		return errors.Join(err, fixture.ErrorUnless(strings.Contains(string(out), orders), "%s", out))
+	awaitVerify(t, fork.Zones[0], 0, forkOrders)
+	requireValues(t, append(before, "of the fork"), replayAsCopy(t, fork, forkOrders))
+}
+
+func (o *original) bucketDir() string { return o.Zones[0].Daemon.ZoneDir(o.Zones[0].Name) }
+
+// claims returns the files with which the daemons of some brokers have claimed their incarnations.
+func (o *original) claims(t *testing.T, brokers int) (claims []string) {
+	for broker := range int32(brokers) {
+		dir := filepath.Dir(incarnation.ClaimName(o.config.Kafka.ID, broker+1, 0))
+		files, err := filepath.Glob(filepath.Join(o.bucketDir(), dir, "*"))
+		require.NoError(t, err)
+		claims = append(claims, files...)
+	}
+	require.NotEmpty(t, claims)
+	return claims
+}
+
+// storePins saves the minute until the next pins, because a new partition makes a daemon store them at once.
+func (o *original) storePins(t *testing.T) {
+	createTopic(t, o.Cluster, "unselected-at-"+time.Now().Format("150405.000"), 1)
+}
+
+func (o *original) requireAcks(t *testing.T) {
+	t.Helper()
+	produceValues(t, newClient(t, o.Cluster), forkOrders, []string{time.Now().String()})
+}
+
+func restartDaemon(t *testing.T, z *testbed.Zone) {
+	require.NoError(t, errors.Join(z.Daemon.Stop(fixture.Deadline(t, time.Minute)), z.Daemon.Launch()))
+}
+
+func awaitStatus(t *testing.T, z *testbed.Zone, text string) {
+	t.Helper()
+	fixture.Eventually(t, "the status has "+text, func(ctx context.Context) error {
+		out, _ := z.Daemon.Run(ctx, "status") // It fails for a fault.
+		return fixture.ErrorUnless(strings.Contains(strings.Join(strings.Fields(string(out)), " "), text), "%s", out)
 	})
-	requireValues(t, slices.Concat(shared, later, []string{"synchronous"}), replay(orders, "new-orders"))
+}
+
+// replayAsCopy returns the values of a topic in the backup that the cluster's first daemon uses.
+func replayAsCopy(t *testing.T, c *fixture.Cluster, topic string) []string {
+	z, copied := c.Zones[0], "copy-of-"+topic
+	out, err := z.Daemon.Run(t.Context(), "backup", "replay", "--bootstrap-server", z.Broker.Address(), "--topic", topic, "--to-topic", copied)
+	require.NoError(t, err, "%s", out)
+	return readValues(t, c, copied, 0)
 }

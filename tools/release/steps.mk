@@ -141,6 +141,12 @@ RELEASE_STEPS += replay
 step-replay: brokers install-librdkafka install-upstream
 	$(call go-step,./integration/recovery,TestLostClusterComesBack TestGroupsAreRead TestReplayWithSeparateController TestSecondDisaster)
 
+# Clones and a rebuilt cluster are refused, and one history is accepted through restarts, a replaced host and an upgrade. Most tests run
+# with a separate controller and with three combined nodes.
+RELEASE_STEPS += forks
+step-forks: brokers install-released
+	$(call go-step,./integration/recovery,TestForksAreRefused TestRebuiltCluster TestOneHistoryIsAccepted TestReplacementWithTrimmedMarks TestUpgradeToMarks)
+
 # Ten random histories, two of them on the oldest Kafka, whose recoveries are judged by what the applications get back.
 RELEASE_STEPS += drill
 step-drill: brokers install-upstream

@@ -79,6 +79,15 @@ func AgentJar() (string, error) {
 	return built("the agent", "agent/target/walbridge-agent.jar", "make agent")
 }
 
+// Build has the paths of a daemon and an agent.
+type Build struct{ Daemon, AgentJar string }
+
+// Released returns the build that defines storage format 1.
+func Released() (Build, error) {
+	dir, err := built("the released build", ".cache/released", "integration/harness/released/install")
+	return Build{Daemon: filepath.Join(dir, "walbridge"), AgentJar: filepath.Join(dir, "walbridge-agent.jar")}, err
+}
+
 // VerifyJar returns the path of the Java test tools, which include the backup verifier.
 func VerifyJar() (string, error) {
 	return built("the verifier", "integration/verify/target/walbridge-verify.jar", "make agent")
