@@ -161,7 +161,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: a}
             exp_annotations:
-              summary: "a is a clone or a restored snapshot: nothing is backed up, and synchronous acks wait; set a new bucket prefix"
+              summary: "a is of a cloned, restored or rebuilt cluster: nothing is backed up, and synchronous acks wait; set a new bucket prefix"
 
   # Only a NAT route that the operator has not allowed causes an alert.
   - interval: 1m
