@@ -12,12 +12,13 @@ type Name = walbridgev1.FeatureStatus_Name
 
 // The agent's features.
 const (
-	Accounting = walbridgev1.FeatureStatus_NAME_ACCOUNTING
-	Selector   = walbridgev1.FeatureStatus_NAME_SELECTOR
-	Relay      = walbridgev1.FeatureStatus_NAME_RELAY
-	Pipelining = walbridgev1.FeatureStatus_NAME_PRODUCE_PIPELINING
-	Backup     = walbridgev1.FeatureStatus_NAME_BACKUP
-	SyncBackup = walbridgev1.FeatureStatus_NAME_SYNC_BACKUP
+	Accounting  = walbridgev1.FeatureStatus_NAME_ACCOUNTING
+	Selector    = walbridgev1.FeatureStatus_NAME_SELECTOR
+	Relay       = walbridgev1.FeatureStatus_NAME_RELAY
+	Pipelining  = walbridgev1.FeatureStatus_NAME_PRODUCE_PIPELINING
+	Backup      = walbridgev1.FeatureStatus_NAME_BACKUP
+	SyncBackup  = walbridgev1.FeatureStatus_NAME_SYNC_BACKUP
+	GroupBackup = walbridgev1.FeatureStatus_NAME_GROUP_BACKUP
 )
 
 // The states of a feature.
@@ -28,12 +29,13 @@ const (
 )
 
 var descriptions = map[Name]struct{ title, offSwitch string }{
-	Accounting: {"traffic accounting", ""},
-	Selector:   {"replica selector", "walbridge.selector.enable=false"},
-	Relay:      {"relay", "remote.log.wal.storage.system.enable=false"},
-	Pipelining: {"produce pipelining", "walbridge.produce.pipelining.enable=false"},
-	Backup:     {"backup", "walbridge.backup.topics=[]"},
-	SyncBackup: {"synchronous backup", "walbridge.backup.sync.topics=[]"},
+	Accounting:  {"traffic accounting", ""},
+	Selector:    {"replica selector", "walbridge.selector.enable=false"},
+	Relay:       {"relay", "remote.log.wal.storage.system.enable=false"},
+	Pipelining:  {"produce pipelining", "walbridge.produce.pipelining.enable=false"},
+	Backup:      {"backup", "walbridge.backup.topics=[]"},
+	SyncBackup:  {"synchronous backup", "walbridge.backup.sync.topics=[]"},
+	GroupBackup: {"backup of groups", ""},
 }
 
 // Title returns a feature's name for use in a sentence, as the documentation has it.
@@ -45,7 +47,8 @@ func Title(name Name) string {
 	return description.title
 }
 
-// OffSwitch returns the dynamic broker property and the value that switch a feature off. The accounting has none.
+// OffSwitch returns the dynamic broker property and the value that switch a feature off. The accounting and the backup of groups
+// have none.
 func OffSwitch(name Name) string { return descriptions[name].offSwitch }
 
 // Label returns a feature's name in the metrics, such as sync_backup.

@@ -118,10 +118,14 @@ func FindInState(state *walbridgev1.AgentState) []Fault {
 	for _, f := range state.GetFeatures() {
 		if f.GetState() == feature.Failed {
 			title := feature.Title(f.GetName())
+			remedy := "remove the cause and restart the broker"
+			if offSwitch := feature.OffSwitch(f.GetName()); offSwitch != "" {
+				remedy += ", or switch the feature off with " + offSwitch
+			}
 			faults = append(faults, Fault{
 				Summary: "the " + title + " is enabled, but cannot run",
 				Detail:  title + ": " + f.GetReason(),
-				Remedy:  "remove the cause and restart the broker, or switch the feature off with " + feature.OffSwitch(f.GetName()),
+				Remedy:  remedy,
 			})
 		}
 	}

@@ -53,7 +53,7 @@ func (a *agentState) Collect(metrics chan<- prometheus.Metric) {
 
 	features := feature.Of(agent.GetState())
 	for _, name := range []feature.Name{
-		feature.Accounting, feature.Selector, feature.Relay, feature.Pipelining, feature.Backup, feature.SyncBackup,
+		feature.Accounting, feature.Selector, feature.Relay, feature.Pipelining, feature.Backup, feature.SyncBackup, feature.GroupBackup,
 	} {
 		gauge(enabledDesc, oneIf(features.IsEnabled(name)), feature.Label(name))
 		gauge(failedDesc, oneIf(features.HasFailed(name)), feature.Label(name))

@@ -1115,6 +1115,105 @@ func (x *ReportAgentInChunksResponse) GetResponse() *ReportAgentResponse {
 	return nil
 }
 
+type StoreGroupsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The start of the scan, in Unix milliseconds. It identifies the snapshot.
+	StartedAtMs int64 `protobuf:"varint,1,opt,name=started_at_ms,json=startedAtMs,proto3" json:"started_at_ms,omitempty"`
+	// The part's number, counting from 0.
+	Part uint32 `protobuf:"varint,2,opt,name=part,proto3" json:"part,omitempty"`
+	// A serialized walbridge.frame.v1.GroupSnapshotPart. The daemon does not decode it.
+	Content       []byte `protobuf:"bytes,3,opt,name=content,proto3" json:"content,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoreGroupsRequest) Reset() {
+	*x = StoreGroupsRequest{}
+	mi := &file_walbridge_v1_agent_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoreGroupsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoreGroupsRequest) ProtoMessage() {}
+
+func (x *StoreGroupsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_v1_agent_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoreGroupsRequest.ProtoReflect.Descriptor instead.
+func (*StoreGroupsRequest) Descriptor() ([]byte, []int) {
+	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *StoreGroupsRequest) GetStartedAtMs() int64 {
+	if x != nil {
+		return x.StartedAtMs
+	}
+	return 0
+}
+
+func (x *StoreGroupsRequest) GetPart() uint32 {
+	if x != nil {
+		return x.Part
+	}
+	return 0
+}
+
+func (x *StoreGroupsRequest) GetContent() []byte {
+	if x != nil {
+		return x.Content
+	}
+	return nil
+}
+
+type StoreGroupsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoreGroupsResponse) Reset() {
+	*x = StoreGroupsResponse{}
+	mi := &file_walbridge_v1_agent_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoreGroupsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoreGroupsResponse) ProtoMessage() {}
+
+func (x *StoreGroupsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_walbridge_v1_agent_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoreGroupsResponse.ProtoReflect.Descriptor instead.
+func (*StoreGroupsResponse) Descriptor() ([]byte, []int) {
+	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{15}
+}
+
 // BrokerProcess identifies a broker from its start until its end.
 type BrokerProcess struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1136,7 +1235,7 @@ type BrokerProcess struct {
 
 func (x *BrokerProcess) Reset() {
 	*x = BrokerProcess{}
-	mi := &file_walbridge_v1_agent_proto_msgTypes[14]
+	mi := &file_walbridge_v1_agent_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1148,7 +1247,7 @@ func (x *BrokerProcess) String() string {
 func (*BrokerProcess) ProtoMessage() {}
 
 func (x *BrokerProcess) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_agent_proto_msgTypes[14]
+	mi := &file_walbridge_v1_agent_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1161,7 +1260,7 @@ func (x *BrokerProcess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BrokerProcess.ProtoReflect.Descriptor instead.
 func (*BrokerProcess) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{14}
+	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *BrokerProcess) GetId() []byte {
@@ -1244,7 +1343,7 @@ type AgentReport struct {
 
 func (x *AgentReport) Reset() {
 	*x = AgentReport{}
-	mi := &file_walbridge_v1_agent_proto_msgTypes[15]
+	mi := &file_walbridge_v1_agent_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1256,7 +1355,7 @@ func (x *AgentReport) String() string {
 func (*AgentReport) ProtoMessage() {}
 
 func (x *AgentReport) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_agent_proto_msgTypes[15]
+	mi := &file_walbridge_v1_agent_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1269,7 +1368,7 @@ func (x *AgentReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AgentReport.ProtoReflect.Descriptor instead.
 func (*AgentReport) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{15}
+	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *AgentReport) GetPartitions() uint32 {
@@ -1378,7 +1477,7 @@ type SyncPartition struct {
 
 func (x *SyncPartition) Reset() {
 	*x = SyncPartition{}
-	mi := &file_walbridge_v1_agent_proto_msgTypes[16]
+	mi := &file_walbridge_v1_agent_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1390,7 +1489,7 @@ func (x *SyncPartition) String() string {
 func (*SyncPartition) ProtoMessage() {}
 
 func (x *SyncPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_agent_proto_msgTypes[16]
+	mi := &file_walbridge_v1_agent_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1403,7 +1502,7 @@ func (x *SyncPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncPartition.ProtoReflect.Descriptor instead.
 func (*SyncPartition) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{16}
+	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SyncPartition) GetTopic() string {
@@ -1458,7 +1557,7 @@ type RetentionPins struct {
 
 func (x *RetentionPins) Reset() {
 	*x = RetentionPins{}
-	mi := &file_walbridge_v1_agent_proto_msgTypes[17]
+	mi := &file_walbridge_v1_agent_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1470,7 +1569,7 @@ func (x *RetentionPins) String() string {
 func (*RetentionPins) ProtoMessage() {}
 
 func (x *RetentionPins) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_agent_proto_msgTypes[17]
+	mi := &file_walbridge_v1_agent_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1483,7 +1582,7 @@ func (x *RetentionPins) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetentionPins.ProtoReflect.Descriptor instead.
 func (*RetentionPins) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{17}
+	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RetentionPins) GetPartitions() []*v1.Pin {
@@ -1551,7 +1650,7 @@ type RejectedSection struct {
 
 func (x *RejectedSection) Reset() {
 	*x = RejectedSection{}
-	mi := &file_walbridge_v1_agent_proto_msgTypes[18]
+	mi := &file_walbridge_v1_agent_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1563,7 +1662,7 @@ func (x *RejectedSection) String() string {
 func (*RejectedSection) ProtoMessage() {}
 
 func (x *RejectedSection) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_agent_proto_msgTypes[18]
+	mi := &file_walbridge_v1_agent_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1576,7 +1675,7 @@ func (x *RejectedSection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectedSection.ProtoReflect.Descriptor instead.
 func (*RejectedSection) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{18}
+	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RejectedSection) GetTopic() string {
@@ -1627,7 +1726,7 @@ type IneligibleTopic struct {
 
 func (x *IneligibleTopic) Reset() {
 	*x = IneligibleTopic{}
-	mi := &file_walbridge_v1_agent_proto_msgTypes[19]
+	mi := &file_walbridge_v1_agent_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1639,7 +1738,7 @@ func (x *IneligibleTopic) String() string {
 func (*IneligibleTopic) ProtoMessage() {}
 
 func (x *IneligibleTopic) ProtoReflect() protoreflect.Message {
-	mi := &file_walbridge_v1_agent_proto_msgTypes[19]
+	mi := &file_walbridge_v1_agent_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1652,7 +1751,7 @@ func (x *IneligibleTopic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IneligibleTopic.ProtoReflect.Descriptor instead.
 func (*IneligibleTopic) Descriptor() ([]byte, []int) {
-	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{19}
+	return file_walbridge_v1_agent_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *IneligibleTopic) GetTopic() string {
@@ -1767,7 +1866,12 @@ const file_walbridge_v1_agent_proto_rawDesc = "" +
 	"\x1aReportAgentInChunksRequest\x12\x14\n" +
 	"\x05chunk\x18\x01 \x01(\fR\x05chunk\"\\\n" +
 	"\x1bReportAgentInChunksResponse\x12=\n" +
-	"\bresponse\x18\x01 \x01(\v2!.walbridge.v1.ReportAgentResponseR\bresponse\"\xfe\x01\n" +
+	"\bresponse\x18\x01 \x01(\v2!.walbridge.v1.ReportAgentResponseR\bresponse\"f\n" +
+	"\x12StoreGroupsRequest\x12\"\n" +
+	"\rstarted_at_ms\x18\x01 \x01(\x03R\vstartedAtMs\x12\x12\n" +
+	"\x04part\x18\x02 \x01(\rR\x04part\x12\x18\n" +
+	"\acontent\x18\x03 \x01(\fR\acontent\"\x15\n" +
+	"\x13StoreGroupsResponse\"\xfe\x01\n" +
 	"\rBrokerProcess\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12&\n" +
 	"\fbroker_epoch\x18\x02 \x01(\x03H\x00R\vbrokerEpoch\x88\x01\x01\x12\x1f\n" +
@@ -1834,11 +1938,12 @@ const file_walbridge_v1_agent_proto_rawDesc = "" +
 	"\x19TOPIC_RULE_TOPIC_DISABLED\x10\x02\x12\x1c\n" +
 	"\x18TOPIC_RULE_TOPIC_ENABLED\x10\x03\x12\x15\n" +
 	"\x11TOPIC_RULE_LISTED\x10\x04\x12\x13\n" +
-	"\x0fTOPIC_RULE_NONE\x10\x052\x9c\x02\n" +
+	"\x0fTOPIC_RULE_NONE\x10\x052\xf0\x02\n" +
 	"\fAgentService\x12J\n" +
 	"\aSession\x12\x1c.walbridge.v1.SessionRequest\x1a\x1d.walbridge.v1.SessionResponse(\x010\x01\x12R\n" +
 	"\vReportAgent\x12 .walbridge.v1.ReportAgentRequest\x1a!.walbridge.v1.ReportAgentResponse\x12l\n" +
-	"\x13ReportAgentInChunks\x12(.walbridge.v1.ReportAgentInChunksRequest\x1a).walbridge.v1.ReportAgentInChunksResponse(\x01BX\n" +
+	"\x13ReportAgentInChunks\x12(.walbridge.v1.ReportAgentInChunksRequest\x1a).walbridge.v1.ReportAgentInChunksResponse(\x01\x12R\n" +
+	"\vStoreGroups\x12 .walbridge.v1.StoreGroupsRequest\x1a!.walbridge.v1.StoreGroupsResponseBX\n" +
 	"\x15io.walbridge.proto.v1P\x01Z=github.com/walbridge/walbridge/proto/walbridge/v1;walbridgev1b\x06proto3"
 
 var (
@@ -1854,7 +1959,7 @@ func file_walbridge_v1_agent_proto_rawDescGZIP() []byte {
 }
 
 var file_walbridge_v1_agent_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_walbridge_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_walbridge_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_walbridge_v1_agent_proto_goTypes = []any{
 	(TopicRule)(0),                      // 0: walbridge.v1.TopicRule
 	(*SessionRequest)(nil),              // 1: walbridge.v1.SessionRequest
@@ -1871,56 +1976,60 @@ var file_walbridge_v1_agent_proto_goTypes = []any{
 	(*MissingRange)(nil),                // 12: walbridge.v1.MissingRange
 	(*ReportAgentInChunksRequest)(nil),  // 13: walbridge.v1.ReportAgentInChunksRequest
 	(*ReportAgentInChunksResponse)(nil), // 14: walbridge.v1.ReportAgentInChunksResponse
-	(*BrokerProcess)(nil),               // 15: walbridge.v1.BrokerProcess
-	(*AgentReport)(nil),                 // 16: walbridge.v1.AgentReport
-	(*SyncPartition)(nil),               // 17: walbridge.v1.SyncPartition
-	(*RetentionPins)(nil),               // 18: walbridge.v1.RetentionPins
-	(*RejectedSection)(nil),             // 19: walbridge.v1.RejectedSection
-	(*IneligibleTopic)(nil),             // 20: walbridge.v1.IneligibleTopic
-	nil,                                 // 21: walbridge.v1.SessionRequest.RacksEntry
-	nil,                                 // 22: walbridge.v1.ServedTopic.InlineBytesEntry
-	nil,                                 // 23: walbridge.v1.RetentionPins.TopicDefaultsEntry
-	(*ClientTraffic)(nil),               // 24: walbridge.v1.ClientTraffic
-	(*FollowerState)(nil),               // 25: walbridge.v1.FollowerState
-	(*AgentState)(nil),                  // 26: walbridge.v1.AgentState
-	(*v1.Mark)(nil),                     // 27: walbridge.frame.v1.Mark
-	(*v1.Pin)(nil),                      // 28: walbridge.frame.v1.Pin
+	(*StoreGroupsRequest)(nil),          // 15: walbridge.v1.StoreGroupsRequest
+	(*StoreGroupsResponse)(nil),         // 16: walbridge.v1.StoreGroupsResponse
+	(*BrokerProcess)(nil),               // 17: walbridge.v1.BrokerProcess
+	(*AgentReport)(nil),                 // 18: walbridge.v1.AgentReport
+	(*SyncPartition)(nil),               // 19: walbridge.v1.SyncPartition
+	(*RetentionPins)(nil),               // 20: walbridge.v1.RetentionPins
+	(*RejectedSection)(nil),             // 21: walbridge.v1.RejectedSection
+	(*IneligibleTopic)(nil),             // 22: walbridge.v1.IneligibleTopic
+	nil,                                 // 23: walbridge.v1.SessionRequest.RacksEntry
+	nil,                                 // 24: walbridge.v1.ServedTopic.InlineBytesEntry
+	nil,                                 // 25: walbridge.v1.RetentionPins.TopicDefaultsEntry
+	(*ClientTraffic)(nil),               // 26: walbridge.v1.ClientTraffic
+	(*FollowerState)(nil),               // 27: walbridge.v1.FollowerState
+	(*AgentState)(nil),                  // 28: walbridge.v1.AgentState
+	(*v1.Mark)(nil),                     // 29: walbridge.frame.v1.Mark
+	(*v1.Pin)(nil),                      // 30: walbridge.frame.v1.Pin
 }
 var file_walbridge_v1_agent_proto_depIdxs = []int32{
-	21, // 0: walbridge.v1.SessionRequest.racks:type_name -> walbridge.v1.SessionRequest.RacksEntry
+	23, // 0: walbridge.v1.SessionRequest.racks:type_name -> walbridge.v1.SessionRequest.RacksEntry
 	5,  // 1: walbridge.v1.SessionRequest.traffic:type_name -> walbridge.v1.TrafficReport
 	4,  // 2: walbridge.v1.SessionRequest.routing_config:type_name -> walbridge.v1.RoutingConfig
 	2,  // 3: walbridge.v1.SessionRequest.followers:type_name -> walbridge.v1.FollowerTraffic
-	24, // 4: walbridge.v1.SessionRequest.clients:type_name -> walbridge.v1.ClientTraffic
-	25, // 5: walbridge.v1.FollowerTraffic.state:type_name -> walbridge.v1.FollowerState
+	26, // 4: walbridge.v1.SessionRequest.clients:type_name -> walbridge.v1.ClientTraffic
+	27, // 5: walbridge.v1.FollowerTraffic.state:type_name -> walbridge.v1.FollowerState
 	3,  // 6: walbridge.v1.FollowerTraffic.topics:type_name -> walbridge.v1.ServedTopic
-	22, // 7: walbridge.v1.ServedTopic.inline_bytes:type_name -> walbridge.v1.ServedTopic.InlineBytesEntry
+	24, // 7: walbridge.v1.ServedTopic.inline_bytes:type_name -> walbridge.v1.ServedTopic.InlineBytesEntry
 	6,  // 8: walbridge.v1.TrafficReport.topics:type_name -> walbridge.v1.TopicTraffic
 	0,  // 9: walbridge.v1.TopicTraffic.rule:type_name -> walbridge.v1.TopicRule
 	7,  // 10: walbridge.v1.TopicTraffic.followers:type_name -> walbridge.v1.TopicFollower
-	16, // 11: walbridge.v1.ReportAgentRequest.report:type_name -> walbridge.v1.AgentReport
-	26, // 12: walbridge.v1.ReportAgentRequest.state:type_name -> walbridge.v1.AgentState
-	15, // 13: walbridge.v1.ReportAgentRequest.process:type_name -> walbridge.v1.BrokerProcess
+	18, // 11: walbridge.v1.ReportAgentRequest.report:type_name -> walbridge.v1.AgentReport
+	28, // 12: walbridge.v1.ReportAgentRequest.state:type_name -> walbridge.v1.AgentState
+	17, // 13: walbridge.v1.ReportAgentRequest.process:type_name -> walbridge.v1.BrokerProcess
 	11, // 14: walbridge.v1.ReportAgentResponse.reupload:type_name -> walbridge.v1.ReuploadRequest
 	12, // 15: walbridge.v1.ReuploadRequest.ranges:type_name -> walbridge.v1.MissingRange
 	10, // 16: walbridge.v1.ReportAgentInChunksResponse.response:type_name -> walbridge.v1.ReportAgentResponse
-	27, // 17: walbridge.v1.BrokerProcess.applied:type_name -> walbridge.frame.v1.Mark
-	27, // 18: walbridge.v1.BrokerProcess.found:type_name -> walbridge.frame.v1.Mark
-	20, // 19: walbridge.v1.AgentReport.ineligible_topics:type_name -> walbridge.v1.IneligibleTopic
-	18, // 20: walbridge.v1.AgentReport.retention_pins:type_name -> walbridge.v1.RetentionPins
-	17, // 21: walbridge.v1.AgentReport.sync_partitions:type_name -> walbridge.v1.SyncPartition
-	19, // 22: walbridge.v1.AgentReport.rejected_sections:type_name -> walbridge.v1.RejectedSection
-	18, // 23: walbridge.v1.AgentReport.changed_pins:type_name -> walbridge.v1.RetentionPins
-	28, // 24: walbridge.v1.RetentionPins.partitions:type_name -> walbridge.frame.v1.Pin
-	23, // 25: walbridge.v1.RetentionPins.topic_defaults:type_name -> walbridge.v1.RetentionPins.TopicDefaultsEntry
+	29, // 17: walbridge.v1.BrokerProcess.applied:type_name -> walbridge.frame.v1.Mark
+	29, // 18: walbridge.v1.BrokerProcess.found:type_name -> walbridge.frame.v1.Mark
+	22, // 19: walbridge.v1.AgentReport.ineligible_topics:type_name -> walbridge.v1.IneligibleTopic
+	20, // 20: walbridge.v1.AgentReport.retention_pins:type_name -> walbridge.v1.RetentionPins
+	19, // 21: walbridge.v1.AgentReport.sync_partitions:type_name -> walbridge.v1.SyncPartition
+	21, // 22: walbridge.v1.AgentReport.rejected_sections:type_name -> walbridge.v1.RejectedSection
+	20, // 23: walbridge.v1.AgentReport.changed_pins:type_name -> walbridge.v1.RetentionPins
+	30, // 24: walbridge.v1.RetentionPins.partitions:type_name -> walbridge.frame.v1.Pin
+	25, // 25: walbridge.v1.RetentionPins.topic_defaults:type_name -> walbridge.v1.RetentionPins.TopicDefaultsEntry
 	1,  // 26: walbridge.v1.AgentService.Session:input_type -> walbridge.v1.SessionRequest
 	9,  // 27: walbridge.v1.AgentService.ReportAgent:input_type -> walbridge.v1.ReportAgentRequest
 	13, // 28: walbridge.v1.AgentService.ReportAgentInChunks:input_type -> walbridge.v1.ReportAgentInChunksRequest
-	8,  // 29: walbridge.v1.AgentService.Session:output_type -> walbridge.v1.SessionResponse
-	10, // 30: walbridge.v1.AgentService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
-	14, // 31: walbridge.v1.AgentService.ReportAgentInChunks:output_type -> walbridge.v1.ReportAgentInChunksResponse
-	29, // [29:32] is the sub-list for method output_type
-	26, // [26:29] is the sub-list for method input_type
+	15, // 29: walbridge.v1.AgentService.StoreGroups:input_type -> walbridge.v1.StoreGroupsRequest
+	8,  // 30: walbridge.v1.AgentService.Session:output_type -> walbridge.v1.SessionResponse
+	10, // 31: walbridge.v1.AgentService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
+	14, // 32: walbridge.v1.AgentService.ReportAgentInChunks:output_type -> walbridge.v1.ReportAgentInChunksResponse
+	16, // 33: walbridge.v1.AgentService.StoreGroups:output_type -> walbridge.v1.StoreGroupsResponse
+	30, // [30:34] is the sub-list for method output_type
+	26, // [26:30] is the sub-list for method input_type
 	26, // [26:26] is the sub-list for extension type_name
 	26, // [26:26] is the sub-list for extension extendee
 	0,  // [0:26] is the sub-list for field type_name
@@ -1934,14 +2043,14 @@ func file_walbridge_v1_agent_proto_init() {
 	file_walbridge_v1_replication_proto_init()
 	file_walbridge_v1_state_proto_init()
 	file_walbridge_v1_traffic_proto_init()
-	file_walbridge_v1_agent_proto_msgTypes[14].OneofWrappers = []any{}
+	file_walbridge_v1_agent_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_walbridge_v1_agent_proto_rawDesc), len(file_walbridge_v1_agent_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   23,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

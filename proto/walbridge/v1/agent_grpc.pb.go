@@ -24,6 +24,7 @@ const (
 	AgentService_Session_FullMethodName             = "/walbridge.v1.AgentService/Session"
 	AgentService_ReportAgent_FullMethodName         = "/walbridge.v1.AgentService/ReportAgent"
 	AgentService_ReportAgentInChunks_FullMethodName = "/walbridge.v1.AgentService/ReportAgentInChunks"
+	AgentService_StoreGroups_FullMethodName         = "/walbridge.v1.AgentService/StoreGroups"
 )
 
 // AgentServiceClient is the client API for AgentService service.
@@ -40,6 +41,9 @@ type AgentServiceClient interface {
 	ReportAgent(ctx context.Context, in *ReportAgentRequest, opts ...grpc.CallOption) (*ReportAgentResponse, error)
 	// Is ReportAgent for a request that exceeds the limit of 4 MiB on a message. The request may have up to 32 MiB.
 	ReportAgentInChunks(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[ReportAgentInChunksRequest, ReportAgentInChunksResponse], error)
+	// Stores a part of a snapshot of the groups' offsets in a quorum of buckets. It fails unless the daemon has just accepted the broker's
+	// retention pins.
+	StoreGroups(ctx context.Context, in *StoreGroupsRequest, opts ...grpc.CallOption) (*StoreGroupsResponse, error)
 }
 
 type agentServiceClient struct {
@@ -86,6 +90,16 @@ func (c *agentServiceClient) ReportAgentInChunks(ctx context.Context, opts ...gr
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type AgentService_ReportAgentInChunksClient = grpc.ClientStreamingClient[ReportAgentInChunksRequest, ReportAgentInChunksResponse]
 
+func (c *agentServiceClient) StoreGroups(ctx context.Context, in *StoreGroupsRequest, opts ...grpc.CallOption) (*StoreGroupsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StoreGroupsResponse)
+	err := c.cc.Invoke(ctx, AgentService_StoreGroups_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // AgentServiceServer is the server API for AgentService service.
 // All implementations must embed UnimplementedAgentServiceServer
 // for forward compatibility.
@@ -100,6 +114,9 @@ type AgentServiceServer interface {
 	ReportAgent(context.Context, *ReportAgentRequest) (*ReportAgentResponse, error)
 	// Is ReportAgent for a request that exceeds the limit of 4 MiB on a message. The request may have up to 32 MiB.
 	ReportAgentInChunks(grpc.ClientStreamingServer[ReportAgentInChunksRequest, ReportAgentInChunksResponse]) error
+	// Stores a part of a snapshot of the groups' offsets in a quorum of buckets. It fails unless the daemon has just accepted the broker's
+	// retention pins.
+	StoreGroups(context.Context, *StoreGroupsRequest) (*StoreGroupsResponse, error)
 	mustEmbedUnimplementedAgentServiceServer()
 }
 
@@ -118,6 +135,9 @@ func (UnimplementedAgentServiceServer) ReportAgent(context.Context, *ReportAgent
 }
 func (UnimplementedAgentServiceServer) ReportAgentInChunks(grpc.ClientStreamingServer[ReportAgentInChunksRequest, ReportAgentInChunksResponse]) error {
 	return status.Error(codes.Unimplemented, "method ReportAgentInChunks not implemented")
+}
+func (UnimplementedAgentServiceServer) StoreGroups(context.Context, *StoreGroupsRequest) (*StoreGroupsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method StoreGroups not implemented")
 }
 func (UnimplementedAgentServiceServer) mustEmbedUnimplementedAgentServiceServer() {}
 func (UnimplementedAgentServiceServer) testEmbeddedByValue()                      {}
@@ -172,6 +192,24 @@ func _AgentService_ReportAgentInChunks_Handler(srv interface{}, stream grpc.Serv
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type AgentService_ReportAgentInChunksServer = grpc.ClientStreamingServer[ReportAgentInChunksRequest, ReportAgentInChunksResponse]
 
+func _AgentService_StoreGroups_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StoreGroupsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AgentServiceServer).StoreGroups(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AgentService_StoreGroups_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AgentServiceServer).StoreGroups(ctx, req.(*StoreGroupsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // AgentService_ServiceDesc is the grpc.ServiceDesc for AgentService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -182,6 +220,10 @@ var AgentService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReportAgent",
 			Handler:    _AgentService_ReportAgent_Handler,
+		},
+		{
+			MethodName: "StoreGroups",
+			Handler:    _AgentService_StoreGroups_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

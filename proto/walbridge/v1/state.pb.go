@@ -33,6 +33,7 @@ const (
 	FeatureStatus_NAME_PRODUCE_PIPELINING FeatureStatus_Name = 4
 	FeatureStatus_NAME_BACKUP             FeatureStatus_Name = 5
 	FeatureStatus_NAME_SYNC_BACKUP        FeatureStatus_Name = 6
+	FeatureStatus_NAME_GROUP_BACKUP       FeatureStatus_Name = 7
 )
 
 // Enum value maps for FeatureStatus_Name.
@@ -45,6 +46,7 @@ var (
 		4: "NAME_PRODUCE_PIPELINING",
 		5: "NAME_BACKUP",
 		6: "NAME_SYNC_BACKUP",
+		7: "NAME_GROUP_BACKUP",
 	}
 	FeatureStatus_Name_value = map[string]int32{
 		"NAME_UNSPECIFIED":        0,
@@ -54,6 +56,7 @@ var (
 		"NAME_PRODUCE_PIPELINING": 4,
 		"NAME_BACKUP":             5,
 		"NAME_SYNC_BACKUP":        6,
+		"NAME_GROUP_BACKUP":       7,
 	}
 )
 
@@ -406,11 +409,11 @@ const file_walbridge_v1_state_proto_rawDesc = "" +
 	"selections\x18\x05 \x03(\v2\x1c.walbridge.v1.SelectedTopicsR\n" +
 	"selections\x12#\n" +
 	"\ragent_version\x18\x06 \x01(\tR\fagentVersion\x12#\n" +
-	"\rkafka_version\x18\a \x01(\tR\fkafkaVersion\"\x85\x03\n" +
+	"\rkafka_version\x18\a \x01(\tR\fkafkaVersion\"\x9c\x03\n" +
 	"\rFeatureStatus\x124\n" +
 	"\x04name\x18\x01 \x01(\x0e2 .walbridge.v1.FeatureStatus.NameR\x04name\x127\n" +
 	"\x05state\x18\x02 \x01(\x0e2!.walbridge.v1.FeatureStatus.StateR\x05state\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\x98\x01\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xaf\x01\n" +
 	"\x04Name\x12\x14\n" +
 	"\x10NAME_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fNAME_ACCOUNTING\x10\x01\x12\x11\n" +
@@ -419,7 +422,8 @@ const file_walbridge_v1_state_proto_rawDesc = "" +
 	"NAME_RELAY\x10\x03\x12\x1b\n" +
 	"\x17NAME_PRODUCE_PIPELINING\x10\x04\x12\x0f\n" +
 	"\vNAME_BACKUP\x10\x05\x12\x14\n" +
-	"\x10NAME_SYNC_BACKUP\x10\x06\"R\n" +
+	"\x10NAME_SYNC_BACKUP\x10\x06\x12\x15\n" +
+	"\x11NAME_GROUP_BACKUP\x10\a\"R\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\r\n" +
 	"\tSTATE_OFF\x10\x01\x12\x11\n" +

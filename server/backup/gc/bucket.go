@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/server/write/deleter"
@@ -17,6 +18,8 @@ type bucket struct {
 	isArchive bool
 	// leftovers are the objects that a rewrite has failed to delete. Only rewrites use them, and those run one at a time.
 	leftovers []string
+	// lastDeletedHour is the hour up to which the snapshots of the groups are deleted. Only the loop uses it.
+	lastDeletedHour time.Time
 }
 
 // deleteOrRemember is like Delete, but keeps the names as leftovers after an error. It remembers only the first failure. The

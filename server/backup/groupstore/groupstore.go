@@ -20,8 +20,12 @@ import (
 	"github.com/walbridge/walbridge/backends"
 )
 
-// hourLayout is the form of an hour in a name.
-const hourLayout = "20060102T1500"
+const (
+	// MaxPartBytes is the size limit of a part's object.
+	MaxPartBytes = 4 << 20
+	// hourLayout is the form of an hour in a name.
+	hourLayout = "20060102T1500"
+)
 
 // ID identifies a snapshot within its cluster.
 type ID struct {

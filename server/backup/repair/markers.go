@@ -33,7 +33,7 @@ func (r *Repairer) repairMarkers(ctx context.Context, p Plan) error {
 				replicaSize, exists := markers[name]
 				switch {
 				case isPins && replicaSize < size:
-					copyErrs[i] = r.copyPins(ctx, name, size, i, exists)
+					copyErrs[i] = r.copyChecksummed(ctx, name, size, i, exists)
 				case !isPins && !exists:
 					copyErrs[i] = r.copyFenceMarker(ctx, name, size, i)
 				}
@@ -61,12 +61,12 @@ func (r *Repairer) listMarkers(ctx context.Context, dir string, unreachable []bo
 	return listings, nil
 }
 
-// copyPins copies a pins object of the given size in bytes to the bucket with the index zone. hasPart reports whether an interrupted
-// write has left a part of the object in that bucket.
+// copyChecksummed copies pins, or a part of a snapshot of the groups, to the bucket with the index zone. size is in bytes. hasPart reports
+// whether an interrupted write has left a part of the object in that bucket.
 //
-// It copies only intact pins. Readers ignore the remains of an interrupted write while no quorum has them. In a quorum, they would
+// It copies only intact objects. Readers ignore the remains of an interrupted write while no quorum has them. In a quorum, they would
 // count as the broker's latest pins, and as corrupt.
-func (r *Repairer) copyPins(ctx context.Context, name string, size int64, zone int, hasPart bool) error {
+func (r *Repairer) copyChecksummed(ctx context.Context, name string, size int64, zone int, hasPart bool) error {
 	content, err := r.all.ReadValid(ctx, name, int(size), 0, catalog.VerifyChecksummed)
 	if catalog.IsLost(err) {
 		return nil

@@ -39,7 +39,7 @@ type rebuildState struct {
 	incomplete bucketIDs
 	// notBefore is the earliest time of this daemon's next attempt.
 	notBefore time.Time
-	// copied is the set of windows that are finished.
+	// copied is the set of windows, and of hours of snapshots, that are finished.
 	copied map[string]bool
 	// hasLoggedStart and hasLoggedFailure limit each warning to one per rebuild.
 	hasLoggedStart, hasLoggedFailure bool
@@ -240,6 +240,9 @@ func (r *Repairer) rebuild(ctx context.Context, state *rebuildState) error {
 		r.logger.Warn("rebuilding a new or emptied bucket; until then, the backup requires all other buckets", "zones", zones)
 	}
 	if err := r.copyAll(ctx, p, state); err != nil {
+		return err
+	}
+	if err := r.rebuildGroups(ctx, state); err != nil {
 		return err
 	}
 	// The first pass skips markers that a concurrent repair had begun, and may have failed, to write.

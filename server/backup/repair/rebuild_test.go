@@ -62,7 +62,7 @@ func TestEmptiedBucketIsRebuilt(t *testing.T) {
 			ctx, stop := context.WithCancel(t.Context())
 			defer stop()
 			go repairer.RunRebuilds(ctx)
-			frames, markers := min(appends, 3), []string{"/pins/1-0", "/9/epochs/1-notice", "/erasures/marker"}
+			frames, markers := min(appends, 3), []string{"/pins/1-0", "/9/epochs/1-notice", "/erasures/marker", "/groups/19700101T0000/1-5-0"}
 			fx.put(0, frames, frames, -1)
 			fx.put(1, frames, -1, frames)
 			for _, name := range markers {

@@ -8,7 +8,8 @@ enum Feature {
     RELAY("relay"),
     PRODUCE_PIPELINING("produce pipelining"),
     BACKUP("backup"),
-    SYNC_BACKUP("synchronous backup");
+    SYNC_BACKUP("synchronous backup"),
+    GROUP_BACKUP("backup of groups");
 
     private final String title;
 
@@ -22,7 +23,7 @@ enum Feature {
      * disabling it would acknowledge their records without a backup.
      */
     boolean runsOnUntestedKafka() {
-        return this == ACCOUNTING || this == BACKUP || this == SYNC_BACKUP;
+        return this == ACCOUNTING || this == BACKUP || this == SYNC_BACKUP || this == GROUP_BACKUP;
     }
 
     /** Returns the name in the broker's log and in the documentation. */

@@ -74,6 +74,9 @@ final class FeatureStates {
             }
             case BACKUP -> hasPatterns(properties.get(BackupConfig.TOPICS));
             case SYNC_BACKUP -> hasPatterns(properties.get(BackupConfig.SYNC_TOPICS));
+            // It is a part of the backup, whose failure needs no second report.
+            case GROUP_BACKUP ->
+                    (isEnabled(Feature.BACKUP, properties) || isEnabled(Feature.SYNC_BACKUP, properties)) && failure(Feature.BACKUP).isEmpty();
         };
     }
 

@@ -12,6 +12,8 @@ import io.walbridge.agent.broker.PartitionHooks;
 import io.walbridge.agent.broker.Requests;
 import io.walbridge.agent.check.Verdict;
 import io.walbridge.agent.check.Verdict.Status;
+import io.walbridge.agent.groups.GroupHooks;
+import io.walbridge.agent.groups.KafkaGroupCoordinator;
 import io.walbridge.agent.hook.HookMismatchException;
 import io.walbridge.agent.hook.HookResolver;
 import io.walbridge.agent.hook.KafkaVersion;
@@ -130,8 +132,8 @@ final class FeatureSupport {
     }
 
     private void checkHooks(Feature feature) throws HookMismatchException {
-        if (feature == Feature.SYNC_BACKUP) {
-            checkHooks(Feature.BACKUP); // The high watermark waits for the backup's upload.
+        if (feature == Feature.SYNC_BACKUP || feature == Feature.GROUP_BACKUP) {
+            checkHooks(Feature.BACKUP); // The high watermark waits for the backup's upload, and the backup runs the scans of the groups.
         }
         resolveHooks(feature);
         if (!KafkaVersion.isTested(kafkaVersion)) { // LinkageTest covers the tested versions, which saves their startup time.
@@ -150,6 +152,7 @@ final class FeatureSupport {
                     List.of(new BrokerHooks(loader), new Requests(loader), new PipelineHooks(loader), new RetryHooks(loader));
             case BACKUP -> List.of(new LogHooks(loader));
             case SYNC_BACKUP -> List.of(new LogHooks(loader), new SyncHooks(loader));
+            case GROUP_BACKUP -> List.of(new GroupHooks(loader));
         };
     }
 
@@ -162,6 +165,7 @@ final class FeatureSupport {
             case PRODUCE_PIPELINING -> ProducePipelining.class;
             case BACKUP -> UploadController.class;
             case SYNC_BACKUP -> KafkaWatermarkCap.class;
+            case GROUP_BACKUP -> KafkaGroupCoordinator.class;
         };
     }
 

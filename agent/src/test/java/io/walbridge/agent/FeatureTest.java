@@ -78,7 +78,7 @@ class FeatureTest {
 
     @Test
     void featuresNeverRunWithoutTheirHooks() {
-        assertEquals(GUARDED, refused("4.4.0", Set.of(Feature.ACCOUNTING, Feature.BACKUP, Feature.SYNC_BACKUP), Map.of()));
+        assertEquals(GUARDED, refused("4.4.0", Set.of(Feature.ACCOUNTING, Feature.BACKUP, Feature.SYNC_BACKUP, Feature.GROUP_BACKUP), Map.of()));
     }
 
     /** Advice changes Kafka's behaviour by skipping or repeating a method, by writing a value, or by throwing. */
@@ -86,7 +86,7 @@ class FeatureTest {
     void theAdviceForAnUntestedVersionOnlyObserves() {
         Set<Feature> features = AgentLifecycle.selectFeatures("kafka.Kafka /dev/null --override "
                 + KafkaVersion.ALLOW_UNTESTED + "=false", "9.9.0");
-        assertEquals(Set.of(Feature.ACCOUNTING, Feature.BACKUP, Feature.SYNC_BACKUP), features);
+        assertEquals(Set.of(Feature.ACCOUNTING, Feature.BACKUP, Feature.SYNC_BACKUP, Feature.GROUP_BACKUP), features);
         List<HookModule> modules = KafkaTransformer.modulesOf(features);
         assertTrue(modules.containsAll(List.of(AccountingAdvice.MODULE, QueryAdvice.MODULE)));
         modules.remove(ConfigAdvice.MODULE); // It defines and validates Walbridge's own settings, on every version.

@@ -90,12 +90,14 @@ class KafkaHooksTest {
         "kafka.server.ReplicaManager, findPreferredReadReplica, SELECTOR",
         "com.github.luben.zstd.Zstd, compress, ACCOUNTING",
         "kafka.cluster.Partition, maybeIncrementLeaderHW, SYNC_BACKUP",
-        "org.apache.kafka.image.ConfigurationsImage, configMapForResource, RELAY BACKUP SYNC_BACKUP",
+        "org.apache.kafka.image.ConfigurationsImage, configMapForResource, RELAY BACKUP SYNC_BACKUP GROUP_BACKUP",
+        "org.apache.kafka.coordinator.group.GroupCoordinator, describeShareGroupAllOffsets, GROUP_BACKUP",
+        "kafka.server.KafkaApis, groupCoordinator, GROUP_BACKUP",
         "kafka.server.KafkaApis, authHelper, ACCOUNTING RELAY",
-        "kafka.server.ReplicaManager, applyDelta, RELAY BACKUP SYNC_BACKUP",
-        "org.apache.kafka.storage.internals.log.LogOffsetMetadata, segmentBaseOffset, RELAY BACKUP SYNC_BACKUP",
-        "kafka.cluster.Partition, getLeaderEpoch, SELECTOR RELAY BACKUP SYNC_BACKUP",
-        "org.apache.kafka.image.ClusterImage, brokers, ACCOUNTING SELECTOR RELAY PRODUCE_PIPELINING BACKUP SYNC_BACKUP",
+        "kafka.server.ReplicaManager, applyDelta, RELAY BACKUP SYNC_BACKUP GROUP_BACKUP",
+        "org.apache.kafka.storage.internals.log.LogOffsetMetadata, segmentBaseOffset, RELAY BACKUP SYNC_BACKUP GROUP_BACKUP",
+        "kafka.cluster.Partition, getLeaderEpoch, SELECTOR RELAY BACKUP SYNC_BACKUP GROUP_BACKUP",
+        "org.apache.kafka.image.ClusterImage, brokers, ACCOUNTING SELECTOR RELAY PRODUCE_PIPELINING BACKUP SYNC_BACKUP GROUP_BACKUP",
     })
     void mismatchDisablesOnlyTheFeaturesThatNeedTheHook(String type, String member, String want) throws IOException {
         try (var loader = StockKafka.newest().loaderWithout(type, member)) {

@@ -38,6 +38,11 @@ public final class AuthorizedRequests extends Requests {
         kafkaApis = apis;
     }
 
+    /** Returns the broker's KafkaApis, or null before the broker has created it. */
+    public static Object kafkaApis() {
+        return kafkaApis;
+    }
+
     /**
      * Whether the request's principal may apply an operation to the cluster.
      *

@@ -35,7 +35,7 @@ class UploadControllerTest {
     private final Map<String, String> config = new HashMap<>(Map.of(
             BackupConfig.TOPICS, "t",
             StorageConfig.CLASS_NAME, CountingStorage.class.getName()));
-    private final UploadController upload = new UploadController(broker, WatermarkCap.NONE);
+    private final UploadController upload = new UploadController(broker, WatermarkCap.NONE, /* coordinator= */ null);
     private FakePartition partition;
 
     @BeforeEach

@@ -57,6 +57,14 @@ public final class FakeBroker implements Broker {
         return created;
     }
 
+    /** Creates the partition that follows another one in its topic. */
+    public FakePartition addPartition(FakePartition previous) {
+        TopicIdPartition id = new TopicIdPartition(previous.id.topicId(), previous.id.partition() + 1, previous.id.topic());
+        FakePartition created = new FakePartition(id, this::leadershipChanged);
+        partitions.add(created);
+        return created;
+    }
+
     @Override
     public String clusterId() {
         return "fake";
@@ -115,6 +123,11 @@ public final class FakeBroker implements Broker {
     public Set<Uuid> topicIds() {
         return partitions.stream().map(partition -> partition.id.topicId()).filter(id -> !deletedTopics.contains(id))
                 .collect(Collectors.toSet());
+    }
+
+    @Override
+    public List<String> topicNames() {
+        return partitions.stream().map(partition -> partition.id.topic()).distinct().filter(name -> topicId(name) != null).toList();
     }
 
     @Override

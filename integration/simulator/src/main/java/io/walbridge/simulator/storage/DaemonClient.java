@@ -9,6 +9,7 @@ import io.walbridge.proto.v1.ReportAgentRequest;
 import io.walbridge.proto.v1.ReportAgentResponse;
 import io.walbridge.proto.v1.SessionRequest;
 import io.walbridge.proto.v1.SessionResponse;
+import io.walbridge.proto.v1.StoreGroupsRequest;
 import io.walbridge.shim.GrpcRemoteWalStorageManagerConfig;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 
@@ -30,6 +31,10 @@ public final class DaemonClient implements AutoCloseable {
         } catch (RemoteStorageException e) {
             throw Status.UNAVAILABLE.withCause(e).asRuntimeException();
         }
+    }
+
+    public void storeGroups(StoreGroupsRequest part) {
+        throw new UnsupportedOperationException("the simulator has no groups");
     }
 
     public boolean socketExists() {
