@@ -171,14 +171,14 @@ func (r *rig) counters(t *trial) rigCounters {
 func startRig(t *trial, leader *scale.Leader) *rig {
 	r := &rig{Leader: leader}
 	r.batch = segmenttest.BatchOf(make([]byte, r.BatchSize-segmenttest.Overhead), 0, 1, 0, 0)
-	r.buckets, r.daemons = startDaemons(t, r.TimeScale)
+	r.buckets, r.daemons = startDaemons(t, 3, r.TimeScale)
 	r.startSession(t)
 	t.sleep(time.Second) // The leader's daemon opens its writers.
 	return r
 }
 
-// startDaemons starts a fake S3 Express bucket and a daemon in each of three zones.
-func startDaemons(t *trial, timeScale int) (buckets []*s3test.Server, daemons []*daemon.Daemon) {
+// startDaemons starts a fake S3 Express bucket in each of three zones, and a daemon in count of them.
+func startDaemons(t *trial, count, timeScale int) (buckets []*s3test.Server, daemons []*daemon.Daemon) {
 	dir := t.tempDir(testbed.TmpfsDir())
 	certificate, bundle := testca.New(t).Issue(t, "buckets", "127.0.0.1"), filepath.Join(dir, "buckets.pem")
 	require.NoError(t, os.WriteFile(bundle, certificate.CertPEM, 0o644))
@@ -200,7 +200,7 @@ func startDaemons(t *trial, timeScale int) (buckets []*s3test.Server, daemons []
 		buckets = append(buckets, bucket)
 		cfg.URLs[scale.Rack(scale.LeaderID+i)] = fmt.Sprintf("s3://%s?region=%s&endpoint=%s", bucket.Bucket(), s3test.Region, bucket.URL())
 	}
-	for i := range buckets {
+	for i := range count {
 		cfg.BrokerID = scale.LeaderID + i
 		rack := scale.Rack(int32(cfg.BrokerID))
 		cfg.Dir, cfg.YAML = filepath.Join(dir, rack), "local_zone: "+rack+"\n"

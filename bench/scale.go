@@ -6,6 +6,7 @@ var scaleParts = []group{
 	{"scale.recovery", scaleRecoveryPart},
 	{"scale.initial", scaleInitialPart},
 	{"scale.fetch", scaleFetchPart},
+	{"scale.pins", scalePinsPart},
 	{"scale.idle", scaleIdlePart},
 	{"scale.compacted", scaleCompactedPart},
 }

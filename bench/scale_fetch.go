@@ -15,7 +15,7 @@ import (
 // scaleFetchPart compares a FetchLogSegment of 1 MB in 1,000 sections with one GET of 1 MB, on S3 Express.
 func scaleFetchPart(t *trial) []Row {
 	const totalBytes, sections, rounds = 1_000_000, 1000, 21
-	_, daemons := startDaemons(t, 1)
+	_, daemons := startDaemons(t, 1, 1)
 	client := daemons[0].Client()
 	data := make([]byte, totalBytes)
 	_, _ = rand.Read(data) // It never fails.
