@@ -24,7 +24,7 @@ spec:
             timeoutSeconds: 5
           resources:
             requests: {cpu: 500m, memory: 1Gi}
-            limits: {memory: 1Gi} # Do not limit the CPU: throttling causes timeouts, and followers then replicate directly.
+            limits: {memory: 2Gi} # Do not limit the CPU: throttling causes timeouts, and followers then replicate directly.
           securityContext:
             runAsNonRoot: true
             readOnlyRootFilesystem: true
