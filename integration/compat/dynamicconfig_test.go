@@ -151,7 +151,7 @@ func buildPayload(t *testing.T, dir string) []byte {
 	source := filepath.Join(classes, "Payload.java")
 	code := fmt.Sprintf(`public class Payload { static { new java.io.File(%q).mkdir(); } }`, filepath.Join(dir, "class"))
 	require.NoError(t, os.WriteFile(source, []byte(code), 0o600))
-	fixture.Run(t, "javac", "-J-XX:TieredStopAtLevel=1", "--release", "17", source)
+	fixture.CompileJava(t, source, classes)
 	jar := filepath.Join(classes, "payload.jar")
 	fixture.Run(t, "jar", "--create", "--file", jar, "-C", classes, "Payload.class")
 	return []byte(fixture.ReadFile(t, jar))

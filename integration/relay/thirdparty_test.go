@@ -28,8 +28,7 @@ func TestThirdPartyRelay(t *testing.T) {
 	classes, storage := t.TempDir(), t.TempDir()
 	fetches := filepath.Join(storage, "fetches")
 	require.NoError(t, os.WriteFile(fetches, nil, 0o644))
-	fixture.Run(t, "javac", "-J-XX:TieredStopAtLevel=1", "--release", "17", "-proc:none", "-cp", agent+":"+libs+"/*", "-d", classes,
-		"testdata/PlainStorage.java")
+	fixture.CompileJava(t, "testdata/PlainStorage.java", classes, agent, libs+"/*")
 	c := startCluster(t, testbed.Config{Stock: true, Kafka: kafka.Config{
 		Options: []string{"-javaagent:" + agent},
 		Properties: map[string]string{

@@ -64,7 +64,7 @@ func stopBroker(t *testing.T, b *kafka.Broker) {
 	require.NoError(t, b.Stop(fixture.Deadline(t, 2*time.Minute)))
 }
 
-// runJDKTool runs java, javac or jcmd and returns its standard output.
+// runJDKTool runs java or jcmd and returns its standard output.
 func runJDKTool(t *testing.T, name string, args ...string) []byte {
 	t.Helper()
 	ctx := fixture.Deadline(t, 2*time.Minute)

@@ -32,8 +32,7 @@ func TestThirdPartyStorageManager(t *testing.T) {
 	require.NoError(t, err)
 	dir := socketdir.New(t)
 	classes, storage := filepath.Join(dir, "classes"), filepath.Join(dir, "storage")
-	runJDKTool(t, "javac", "-J-XX:TieredStopAtLevel=1", "--release", "17", "-proc:none", "-cp", agentJar+":"+libs+"/*", "-d", classes,
-		"testdata/FileStorage.java")
+	fixture.CompileJava(t, "testdata/FileStorage.java", classes, agentJar, libs+"/*")
 	properties := map[string]string{
 		topicsKey: "wal-.*", classNameKey: "com.example.FileStorage",
 		"remote.log.wal.storage.manager.class.path": classes + "/", "rwsm.config.dir": storage,
