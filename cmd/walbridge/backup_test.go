@@ -21,6 +21,8 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/recovery/replay/replaytest"
 	"github.com/walbridge/walbridge/server/backup/catalog"
+	"github.com/walbridge/walbridge/server/backup/groupstore"
+	"github.com/walbridge/walbridge/server/backup/groupstore/groupstoretest"
 	"github.com/walbridge/walbridge/server/format/frame"
 )
 
@@ -34,7 +36,8 @@ type backupFixture struct {
 	zones           []string
 	stopped         time.Time
 	pins            *framev1.PinSet
-	committed       *framev1.CommittedOffsets
+	// groups is the snapshot of the groups, or nil.
+	groups *framev1.GroupSnapshotPart
 	// batches has the stored record batches.
 	batches [][]byte
 	// pinsSequence is the sequence number of the next pins object.
@@ -94,17 +97,16 @@ func (b *backupFixture) store(buckets []string, pin *framev1.Pin, count int32, a
 // describe gives a pin's topic its settings, and the offsets of the group "billing".
 func (b *backupFixture) describe(pin *framev1.Pin, overrides map[string]string, offsets ...int64) {
 	pin.Settings = &framev1.TopicSettings{ReplicationFactor: 3, Overrides: overrides, OffsetsPartitions: 1}
-	if b.committed == nil {
+	if b.groups == nil {
 		b.pins.TopicDefaults = map[string]string{"min.insync.replicas": "1"}
-		b.committed = &framev1.CommittedOffsets{}
+		b.groups = &framev1.GroupSnapshotPart{Coverage: &framev1.SnapshotCoverage{
+			EndedAtMs: b.stopped.UnixMilli(), OffsetsPartitions: 1, LeaderEpochs: map[int32]int32{0: 0},
+		}}
 		coordinator := b.addPartition("__consumer_offsets", 0)
-		coordinator.BackedUp, coordinator.PartitionCount, coordinator.CommittedOffsets = false, 1, b.committed
+		coordinator.BackedUp, coordinator.PartitionCount = false, 1
 	}
-	group := &framev1.GroupOffsets{Group: "billing", Offsets: offsets, LeaderEpochs: make([]int32, len(offsets))}
-	for partition := range offsets {
-		group.Partitions = append(group.Partitions, int32(partition))
-	}
-	b.committed.Topics = append(b.committed.Topics, &framev1.TopicOffsets{TopicId: pin.TopicId, Groups: []*framev1.GroupOffsets{group}})
+	b.groups.Groups = append(b.groups.Groups, groupstoretest.Group("billing", [16]byte(pin.TopicId), offsets...))
+	b.groups.Coverage.TopicIds = append(b.groups.Coverage.TopicIds, pin.TopicId)
 }
 
 // keepRunning makes the pins current. The pin set's own time stays unset, so that still no command waits.
@@ -114,10 +116,14 @@ func (b *backupFixture) keepRunning() {
 	}
 }
 
-// storePins stores the current pins.
+// storePins stores the current pins, and the snapshot of the groups.
 func (b *backupFixture) storePins() {
 	writeObject(b.t, b.zones, fmt.Sprint(fixtureCluster, "/pins/1-", b.pinsSequence), catalog.MarshalChecksummed(b.pins))
 	b.pinsSequence++
+	if b.groups != nil {
+		id := groupstore.ID{Broker: 1, StartedAtMs: b.stopped.UnixMilli()}
+		writeObject(b.t, b.zones, id.PartName(fixtureCluster, 0), catalog.MarshalChecksummed(b.groups))
+	}
 }
 
 // startTarget starts an empty cluster with Kafka's default retention, and returns its address.
@@ -167,6 +173,11 @@ var guideAccidents = map[string]func(*backupFixture){
 		b.describe(payments, map[string]string{"retention.ms": "-1"}, 300)
 		orders.LogStartOffset, orders.FirstRequiredOffset = 100, 100
 		b.pins.TopicDefaults["min.insync.replicas"] = "2"
+	},
+	"A group is reset or deleted": func(b *backupFixture) {
+		orders := b.addPartition("orders", 0)
+		orders.PartitionCount = 2
+		b.describe(orders, nil, 400, 450)
 	},
 	"Records are deleted": func(b *backupFixture) {
 		orders := b.addPartition("orders", 0)

@@ -10,8 +10,6 @@ import (
 
 	"github.com/walbridge/walbridge/internal/console"
 	"github.com/walbridge/walbridge/internal/human"
-	"github.com/walbridge/walbridge/internal/shell"
-	"github.com/walbridge/walbridge/recovery/replay"
 )
 
 // advice returns the end of a replay's text, which is what the operator must still do. Only commands are indented.
@@ -28,6 +26,7 @@ func (r *Report) advice() string {
 	}
 	r.writeSettingsAdvice(&text)
 	r.writeGroupsAdvice(&text)
+	r.writeMomentAdvice(&text)
 	if r.Replay != nil {
 		for _, second := range r.Replay.SecondTopics {
 			fmt.Fprintf(&text, "WARNING: the topic with ID %s had %s instead of %d, so its %s are in %s and not in %s. "+
@@ -112,37 +111,4 @@ func (r *Report) writeSettingsAdvice(w io.Writer) {
 		func(topic *Replayed) string { return topic.PendingCommand })
 	writeCommands("If the setting that would delete or reject records is right, and once those records may go, run:\n",
 		func(topic *Replayed) string { return topic.LaterCommand })
-}
-
-// groupAdvice has what an operator must know about a group whose offsets are not set. The group's command follows it.
-var groupAdvice = map[replay.GroupState]string{
-	replay.GroupComputed: "is not changed, because the topic has a new name. To make it continue there, stop its consumers and run",
-	replay.GroupDiffers:  "has other offsets already, which stay. To set the replayed ones, stop its consumers and run",
-	replay.GroupDenied:   "is not set, because that needs Read on the group and the topic. Before you start its consumers, run",
-	replay.GroupRunning:  "is not set, because it is running, and may skip records. Stop its consumers and run",
-	replay.GroupFailed:   "is not set, and may skip records. Before you start its consumers, run",
-}
-
-// writeGroupsAdvice writes the groups that do not have their offsets, with the commands that change that.
-func (r *Report) writeGroupsAdvice(w io.Writer) {
-	unknown := map[string][]string{}
-	for _, topic := range r.replayed() {
-		for _, group := range topic.Groups {
-			if group.Error != "" {
-				fmt.Fprintf(w, "WARNING: group %s: %s\n", shell.Name(group.Name), group.Error)
-			}
-			if group.Command != "" {
-				fmt.Fprintf(w, "WARNING: %s: group %s %s:\n  %s\n", topic.Topic, shell.Name(group.Name), groupAdvice[group.State], group.Command)
-			}
-		}
-		if topic.UnknownGroups != "" {
-			unknown[topic.UnknownGroups] = append(unknown[topic.UnknownGroups], topic.Topic)
-		}
-	}
-	for _, reason := range slices.Sorted(maps.Keys(unknown)) {
-		fmt.Fprintf(w, "WARNING: %s: the offsets of some groups are unknown, because %s\n", r.nameTopics(unknown[reason]), reason)
-	}
-	if r.Replay != nil && r.Replay.ResetCommand != "" {
-		fmt.Fprintf(w, "To make a consumer group read all records, stop its consumers and run:\n  %s\n", r.Replay.ResetCommand)
-	}
 }

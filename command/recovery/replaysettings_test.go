@@ -307,13 +307,11 @@ func TestExistingTopicKeepsAnOverrideWithTheOldValue(t *testing.T) {
 	require.NotContains(t, s.replayOK(), "WARNING")
 }
 
-func TestDeselectedTopicHasItsSettingsButNoGroups(t *testing.T) {
+func TestDeselectedTopicHasItsSettings(t *testing.T) {
 	s := newWorkingScene(t, "a")
 	s.pins.Partitions[0].BackedUp = false
-	_, text, err := s.replay()
-	require.NoError(t, err)
+	s.replayOK()
 	require.Equal(t, map[string]string{"retention.ms": week}, s.targetOverrides())
-	require.Contains(t, text, "the backup has no offsets of groups")
 }
 
 func TestReplayWarnsOnceOfDeselectedTopics(t *testing.T) {

@@ -25,24 +25,23 @@ var unlikePartitions = []struct {
 }{
 	{
 		first: 0, logStart: 0, log: "0: a b", replayed: "a b",
-		committed: map[string][2]int64{"billing": {2, 0}}, unread: map[string]string{"billing": ""},
+		committed: map[string][2]int64{"billing": {2, 0}, "audit": {2, 0}, "search": {2, 0}}, unread: map[string]string{"billing": ""},
 	},
 	{
 		first: 40, logStart: 42, log: "3: c+d+e f@1 8: abort@1 g+h i+j+k+l", replayed: "e g h i j k l",
-		committed: map[string][2]int64{"billing": {44, 3}, "audit": {46, 8}}, unread: map[string]string{"billing": "g h i j k l", "audit": "h i j k l"},
+		committed: map[string][2]int64{"billing": {44, 3}, "audit": {46, 8}, "search": {44, 3}},
+		unread:    map[string]string{"billing": "g h i j k l", "audit": "h i j k l"},
 	},
 	{first: 17, logStart: 17, log: "41:"},
 	{
 		first: 5, logStart: 5, log: "1: m@2 n 2: commit@2 o", replayed: "m n o",
-		committed: map[string][2]int64{"audit": {3, -1}, "search": {7, 1}}, unread: map[string]string{"audit": "m n o", "search": "o"},
+		committed: map[string][2]int64{"audit": {3, -1}, "search": {7, 1}}, unread: map[string]string{"audit": "m n o", "search": "o", "billing": "m n o"},
 	},
 }
 
 // newUnlikeScene has a topic with the unlikePartitions.
 func newUnlikeScene(t *testing.T) *replayScene {
 	s := newWorkingScene(t, "")
-	stored := s.pins.Partitions[1].CommittedOffsets.Topics[0]
-	groups := map[string]*framev1.GroupOffsets{}
 	for i, p := range unlikePartitions {
 		id, next, pin := int32(i), p.first, s.pins.Partitions[0]
 		if id > 0 {
@@ -62,12 +61,7 @@ func newUnlikeScene(t *testing.T) *replayScene {
 		}
 		pin.LogStartOffset, pin.FirstRequiredOffset, pin.HighWatermark, pin.RecentEpochs = p.logStart, p.logStart, next, s.Epochs
 		for name, committed := range p.committed {
-			if groups[name] == nil {
-				groups[name] = &framev1.GroupOffsets{Group: name}
-				stored.Groups = append(stored.Groups, groups[name])
-			}
-			g := groups[name]
-			g.Partitions, g.Offsets, g.LeaderEpochs = append(g.Partitions, id), append(g.Offsets, committed[0]), append(g.LeaderEpochs, int32(committed[1]))
+			s.commit(name, committed[0], int32(committed[1])).Topics[0].Partitions[0] = id
 		}
 	}
 	return s

@@ -24,18 +24,20 @@ import (
 	"github.com/walbridge/walbridge/recovery/replay/replaytest"
 	"github.com/walbridge/walbridge/server/backup/catalog"
 	"github.com/walbridge/walbridge/server/backup/catalog/catalogtest"
+	"github.com/walbridge/walbridge/server/backup/groupstore"
+	"github.com/walbridge/walbridge/server/backup/groupstore/groupstoretest"
 )
 
 const week = "604800000"
 
-// newWorkingScene is a scene whose pins have the topic's settings, and the offsets of its groups.
+// newWorkingScene is a scene whose pins have the topic's settings, and that has a snapshot of the groups.
 func newWorkingScene(t *testing.T, log string) *replayScene {
 	s := newReplayScene(t, log)
 	s.pins.Partitions[0].Settings = settingsWith("retention.ms", week)
 	s.pins.Partitions = append(s.pins.Partitions, &framev1.Pin{
 		TopicId: bytes.Repeat([]byte{9}, 16), Topic: "__consumer_offsets", PartitionCount: 1, ReportedAtMs: s.Opened.UnixMilli(),
-		CommittedOffsets: &framev1.CommittedOffsets{Topics: []*framev1.TopicOffsets{{TopicId: catalogtest.TopicID[:]}}},
 	})
+	s.snapshot = &groupstoretest.Snapshot{Broker: 1}
 	return s
 }
 
@@ -48,11 +50,33 @@ func settingsWith(pairs ...string) *framev1.TopicSettings {
 	return settings
 }
 
-// commit stores a group's offset for partition 0.
-func (s *replayScene) commit(group string, offset int64, leaderEpoch int32) {
-	topic := s.pins.Partitions[1].CommittedOffsets.Topics[0]
-	topic.Groups = append(topic.Groups,
-		&framev1.GroupOffsets{Group: group, Partitions: []int32{0}, Offsets: []int64{offset}, LeaderEpochs: []int32{leaderEpoch}})
+// commit adds a group with an offset for partition 0 to the snapshot.
+func (s *replayScene) commit(group string, offset int64, leaderEpoch int32) *framev1.SnapshotGroup {
+	stored := groupstoretest.Group(group, catalogtest.TopicID, offset)
+	stored.Topics[0].LeaderEpochs[0] = leaderEpoch
+	s.snapshot.Groups = append(s.snapshot.Groups, stored)
+	return stored
+}
+
+// putSnapshot stores a snapshot, or replaces it. By default, it covers the topics that were ever selected, and is as old as the first pin.
+func (s *replayScene) putSnapshot(snapshot groupstoretest.Snapshot) (parts []string) {
+	if snapshot.At.IsZero() && len(s.pins.Partitions) > 0 {
+		snapshot.At = catalog.PinTime(s.pins.Partitions[0])
+	}
+	if snapshot.Topics == nil {
+		for _, pin := range s.pins.Partitions {
+			if catalog.IsSelected(pin) || pin.GetSettings() != nil {
+				snapshot.Topics = append(snapshot.Topics, [16]byte(pin.GetTopicId()))
+			}
+		}
+	}
+	name := groupstore.ID{Broker: snapshot.Broker, StartedAtMs: snapshot.At.UnixMilli()}.PartName(catalogtest.Cluster, 0)
+	for _, bucket := range s.Buckets {
+		_, err := bucket.Delete(s.t.Context(), []string{name})
+		require.NoError(s.t, err)
+		parts = groupstoretest.Put(s.t, bucket, catalogtest.Cluster, snapshot)
+	}
+	return parts
 }
 
 // unread returns the values that a group gets from partition 0 of the target, or "no offset".
@@ -188,6 +212,10 @@ func TestReplayChangesNoOffsetOfAGroup(t *testing.T) {
 	require.Contains(t, text, `printf '%s\n' orders,0,1 >"$csv" && kafka-consumer-groups.sh  --group='$(denied)' --reset-offsets`)
 
 	delete(failures, "running")
+	report, _, err = s.replay()
+	require.NoError(t, err)
+	require.False(t, report.OK, "so may a denied one")
+	clear(failures)
 	s.replayOK()
 	require.Equal(t, "b c", s.unread("running"))
 }
@@ -202,21 +230,6 @@ func TestGroupsOfACopyAreOnlyPrinted(t *testing.T) {
 		require.Regexp(t, `(?m)^billing +`+s.ToTopic+` +2 +0:1$`, s.replayOK())
 		require.Equal(t, "no offset", s.unread("billing"))
 	}
-}
-
-func TestUnknownGroupsAreNamed(t *testing.T) {
-	for want, prepare := range map[string]func(*replayScene){
-		"no agent has reported 2 partitions of __consumer_offsets": func(s *replayScene) { s.pins.Partitions[1].PartitionCount = 3 },
-		"no agent has reported 1 partition of __consumer_offsets":  func(s *replayScene) { s.pins.Partitions = s.pins.Partitions[:1] },
-		"7 groups did not fit": func(s *replayScene) { s.pins.Partitions[1].CommittedOffsets.Topics[0].OmittedGroups = 7 },
-	} {
-		s := newWorkingScene(t, "a")
-		prepare(s)
-		text := s.replayOK()
-		require.Contains(t, text, "the offsets of some groups are unknown, because "+want)
-		require.Contains(t, text, "--to-earliest")
-	}
-	require.NotContains(t, newWorkingScene(t, "a").replayOK(), "unknown")
 }
 
 // The records are two hours old.

@@ -3,9 +3,11 @@ package main
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/walbridge/walbridge/integration/harness/await"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
@@ -46,6 +48,18 @@ func (c *cluster) readAsGroup(ctx context.Context, next positions) error {
 
 // deleteAndReplay deletes the ledger, brings it back from the buckets, and checks that its group continues.
 func (c *cluster) deleteAndReplay(ctx context.Context, zone *testbed.Zone, producer *load.Steady, next positions) error {
+	err := await.Until(ctx, stepTimeout, "the backup has the group", func(ctx context.Context) error {
+		out, err := zone.Daemon.Run(ctx, "backup", "groups", "--group", ledgerGroup)
+		for partition, offset := range next {
+			if row := fmt.Sprintf("%s,%d,%d\n", ledgerTopic, partition, offset); err == nil && !strings.Contains(string(out), row) {
+				return fmt.Errorf("it has %q", out)
+			}
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
 	showf("deleting %s, and running walbridge backup replay", ledgerTopic)
 	if _, err := c.bed.Admin().DeleteTopic(ctx, ledgerTopic); err != nil {
 		return err

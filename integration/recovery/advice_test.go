@@ -64,6 +64,7 @@ func TestRecoveryAdvice(t *testing.T) {
 	deleted, err := c.Admin().DeleteRecords(ctx, at(logStart))
 	require.NoError(t, errors.Join(err, deleted.Error()))
 	awaitPin(t, c, topic, func(pin *framev1.Pin) bool { return pin.GetLogStartOffset() == logStart })
+	awaitGroup(t, c, group)
 
 	producer := startRecreatingProducer(t, c, topic)
 	producer.awaitAcks(t, 20)

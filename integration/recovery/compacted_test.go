@@ -112,16 +112,17 @@ func TestCompactedTopicComesBack(t *testing.T) {
 	b.await(t, lost)
 	described := describeTopics(t, lost, []string{changelog})
 
-	// The groups' offsets are up to a minute older than the records. After that minute, the application repeats no payment.
+	// The groups' offsets can be older than the records. Once the backup has the last ones, the application repeats no payment.
 	quiet := time.Now().UnixMilli()
 	for partition := range int32(2) {
 		awaitPin(t, lost, changelog, func(pin *framev1.Pin) bool {
 			return pin.GetPartition() == partition && pin.GetCopy().GetCompletedAtMs() > 0 && pin.GetReportedAtMs() > quiet
 		})
 	}
-	awaitPin(t, lost, "__consumer_offsets", func(pin *framev1.Pin) bool {
-		return len(pin.GetCommittedOffsets().GetTopics()) > 0 && pin.GetReportedAtMs() > quiet
-	})
+	groups, err := lost.Admin().ListGroups(ctx)
+	require.NoError(t, err)
+	awaitGroup(t, lost, groups.Groups()[0])
+	awaitMoment(t, lost)
 	awaitExport(t, lost, lost.Zones[0], changelog)
 	streams.Kill()
 	for _, z := range lost.Zones {

@@ -78,7 +78,7 @@ func awaitBackup(t *testing.T, c *fixture.Cluster) {
 		}
 		var current []string
 		for _, topic := range listing.Topics {
-			if !topic.Deleted && (!topic.Complete || topic.EvidenceTime.Before(since)) {
+			if !topic.Deleted && (!topic.Complete || topic.EvidenceTime.Before(since) || topic.UnknownGroups != "") {
 				return fmt.Errorf("%+v", topic)
 			} else if !topic.Deleted {
 				current = append(current, topic.Topic)
@@ -95,11 +95,7 @@ func commitAndStore(t *testing.T, c *fixture.Cluster, group, topic string, offse
 	offsets := kadm.Offsets{}
 	offsets.AddOffset(topic, 0, offset, -1)
 	fixture.Eventually(t, "the group has an offset", func(ctx context.Context) error { return c.Admin().CommitAllOffsets(ctx, group, offsets) })
-	z := c.Zones[0]
-	fixture.Eventually(t, "the backup has the group", func(ctx context.Context) error {
-		out, _ := z.Daemon.Run(ctx, "backup", "replay", "--bootstrap-server", z.Broker.Address(), "--topic", topic, "--to-topic", "none", "--dry-run")
-		return fixture.ErrorUnless(strings.Contains(string(out), "\n"+group), "%s", out)
-	})
+	awaitGroup(t, c, group)
 }
 
 func produceRecords(t *testing.T, c *fixture.Cluster, records []*kgo.Record) {

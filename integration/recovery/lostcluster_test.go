@@ -26,7 +26,6 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
-	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
 
 // application is a topic with its producer.
@@ -176,8 +175,9 @@ func TestLostClusterComesBack(t *testing.T) {
 	following.Stdout = &consumed
 	require.NoError(t, following.Start())
 	for _, app := range apps {
-		awaitGroupInPins(t, lost, app.topic+"-readers", int(app.partitions))
+		awaitGroup(t, lost, app.topic+"-readers")
 	}
+	awaitMoment(t, lost)
 	time.Sleep(3 * time.Second) // The groups and the producers get ahead of the pins.
 	for _, z := range lost.Zones {
 		z.Broker.Kill()
@@ -246,17 +246,4 @@ func TestLostClusterComesBack(t *testing.T) {
 		verified, err := c.Zones[0].Daemon.Run(ctx, "backup", "verify")
 		return errors.Join(err, fixture.ErrorUnless(strings.Contains(string(verified), "20 topics"), "%s", verified))
 	})
-}
-
-// awaitGroupInPins waits until stored pins have a group's offsets for some partitions.
-func awaitGroupInPins(t *testing.T, c *fixture.Cluster, group string, partitions int) {
-	t.Helper()
-	hasGroup := func(pin *framev1.Pin) bool {
-		return slices.ContainsFunc(pin.GetCommittedOffsets().GetTopics(), func(topic *framev1.TopicOffsets) bool {
-			return slices.ContainsFunc(topic.GetGroups(), func(g *framev1.GroupOffsets) bool {
-				return g.GetGroup() == group && len(g.GetPartitions()) == partitions
-			})
-		})
-	}
-	awaitPin(t, c, "__consumer_offsets", hasGroup)
 }

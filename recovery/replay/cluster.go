@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -41,20 +42,29 @@ type Cluster struct {
 	admin   *kadm.Client
 	brokers int
 	// isDryRun makes the checks that need no change.
-	isDryRun    bool
-	onThrottled func()
+	isDryRun bool
+	onWait   func(reason string)
+	// waits is the set of reasons that onWait has got.
+	waits sync.Map
 	// defaults is the result of readDefaults.
 	defaults map[string]string
 }
 
-// NewCluster returns a cluster, which the caller must close. A dry run changes nothing. onThrottled is called before each wait for the
-// cluster's quota on creating and deleting partitions.
-func NewCluster(connect Connect, isDryRun bool, onThrottled func()) (*Cluster, error) {
+// NewCluster returns a cluster, which the caller must close. A dry run changes nothing. onWait gets the reason for a long wait,
+// once for each reason.
+func NewCluster(connect Connect, isDryRun bool, onWait func(reason string)) (*Cluster, error) {
 	client, err := connect()
 	if err != nil {
 		return nil, err
 	}
-	return &Cluster{connect: connect, client: client, admin: kadm.NewClient(client), isDryRun: isDryRun, onThrottled: onThrottled}, nil
+	return &Cluster{connect: connect, client: client, admin: kadm.NewClient(client), isDryRun: isDryRun, onWait: onWait}, nil
+}
+
+// announce passes the reason for a wait to onWait, unless it has done so before. It is safe for concurrent use.
+func (c *Cluster) announce(reason string) {
+	if _, isAnnounced := c.waits.LoadOrStore(reason, true); !isAnnounced {
+		c.onWait(reason)
+	}
 }
 
 // Close closes the connections to the cluster.

@@ -33,7 +33,7 @@ func (c *Cluster) withinQuota(ctx context.Context, send func(context.Context) (t
 		if time.Until(deadline) < delay {
 			return fmt.Errorf("%w; raise this client's controller_mutation_rate, and run this command again", err)
 		}
-		c.onThrottled()
+		c.announce("waiting for the cluster's quota on new and deleted partitions, controller_mutation_rate")
 		if err := sleep.For(ctx, delay); err != nil {
 			return err
 		}

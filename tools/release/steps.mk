@@ -139,7 +139,7 @@ step-gaps: ci-deps brokers
 # every supported Kafka version.
 RELEASE_STEPS += replay
 step-replay: brokers install-librdkafka install-upstream
-	$(call go-step,./integration/recovery,TestLostClusterComesBack TestGroupsAreRead TestReplayWithSeparateController TestSecondDisaster)
+	$(call go-step,./integration/recovery,TestLostClusterComesBack TestGroupsAreRead TestNoGroupSkipsARecord TestReplayWithSeparateController TestSecondDisaster)
 
 # Clones and a rebuilt cluster are refused, and one history is accepted through restarts, a replaced host and an upgrade. Most tests run
 # with a separate controller and with three combined nodes.

@@ -30,13 +30,23 @@ func (p *Pins) SettingsOf(topic TopicID) (settings *framev1.TopicSettings, hasAl
 }
 
 // keepDeselectedSettings adds to a broker's new pins the last stored settings of deselected topics, whose records stay in the backup.
-// It replaces the pins that it changes.
+// It also records when each topic was selected or deselected. It replaces the pins that it changes.
 func (p *Pins) keepDeselectedSettings(pins map[partitionKey]*framev1.Pin) {
 	for key, pin := range pins {
-		if stored := p.latest[key].GetSettings(); stored != nil && pin.GetSettings() == nil && !IsSelected(pin) {
-			pins[key] = proto.CloneOf(pin)
-			pins[key].Settings = stored
+		stored, settings := p.latest[key], pin.GetSettings()
+		if settings == nil && !IsSelected(pin) {
+			settings = stored.GetSettings()
 		}
+		if settings == nil {
+			continue
+		}
+		changedAtMs := pin.GetReportedAtMs()
+		if stored != nil && IsSelected(stored) == IsSelected(pin) {
+			changedAtMs = stored.GetSettings().GetSelectionChangedAtMs()
+		}
+		pins[key] = proto.CloneOf(pin)
+		pins[key].Settings = proto.CloneOf(settings)
+		pins[key].Settings.SelectionChangedAtMs = changedAtMs
 	}
 }
 

@@ -60,3 +60,18 @@ func TestDeselectedTopicKeepsItsSettings(t *testing.T) {
 	require.Nil(t, pins.Of(topic, 0))
 	require.Nil(t, pins.Of(topic, 1))
 }
+
+func TestSettingsHaveTheTimeOfTheSelection(t *testing.T) {
+	f := catalogtest.New(t)
+	for i, step := range []struct {
+		isSelected bool
+		wantMs     int64
+	}{{true, 1}, {true, 1}, {false, 3}, {false, 3}, {true, 5}} {
+		pin := &framev1.Pin{TopicId: catalogtest.TopicID[:], LeaderEpoch: int32(i), ReportedAtMs: int64(i + 1), Selected: step.isSelected}
+		if step.isSelected {
+			pin.Settings = &framev1.TopicSettings{}
+		}
+		pins := storeReport(t, f, int32(i%2), 0, &framev1.PinSet{Partitions: []*framev1.Pin{pin}}, DeletionExpiry{})
+		require.Equal(t, step.wantMs, pins.Of(catalogtest.TopicID, 0).GetSettings().GetSelectionChangedAtMs(), i)
+	}
+}
