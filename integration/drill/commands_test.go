@@ -60,6 +60,7 @@ func backupCommand(dir string, args ...string) string {
 type listedTopic struct {
 	TopicID                       string    `json:"topic_id"`
 	EvidenceTime                  time.Time `json:"evidence_time"`
+	UnknownGroups                 string    `json:"unknown_groups"`
 	Complete, Deleted, Deselected bool
 }
 
@@ -114,7 +115,8 @@ func (d *drill) verifyRepeatedly(ctx context.Context, cluster string) iter.Seq2[
 	}
 }
 
-// awaitBackup waits until verify calls the selected topics of one cluster complete as of now. A topic that never is breaks the rule.
+// awaitBackup waits until verify calls the selected topics of one cluster complete as of now, and knows their groups. A topic for which
+// it never does breaks the rule.
 func (d *drill) awaitBackup(ctx context.Context, rule oracle.Rule, lives ...*life) error {
 	since := time.Now()
 	waiting := slices.DeleteFunc(slices.Clone(lives), func(l *life) bool { return l.topic.IsDeleted || l.topic.IsDeselected || l.hasLastingGap })
@@ -139,7 +141,7 @@ func (d *drill) awaitBackup(ctx context.Context, rule oracle.Rule, lives ...*lif
 				l.topic.Verified = topic.EvidenceTime
 			}
 			// Brokers upload only from their disks, so the gap of a tiered topic can last.
-			return isCurrent && (topic.Complete || l.isTiered)
+			return isCurrent && (topic.Complete || l.isTiered) && topic.UnknownGroups == ""
 		})
 		if len(waiting) == 0 || time.Since(since) > patience {
 			break

@@ -146,9 +146,6 @@ func (d *drill) runRound(u upheaval) {
 		victim.Daemon.Kill()
 	}
 	d.runApplications()
-	if !d.plan.allows(lossDuringOutage) {
-		d.endOutage()
-	}
 	if u != bucketDamage { // The last loss follows that one.
 		d.loseCluster()
 	}

@@ -38,7 +38,6 @@ func (l *life) undergoEvent(ctx context.Context) error {
 	isSelected := !l.topic.IsDeselected
 	mayTrim := !l.topic.WasCompacted() || l.plan.allows(trimmedTable)
 	mayChangePolicy := l.plan.allows(policyChange) && !l.isTiered && (!l.isSynchronous || l.plan.allows(synchronousTable))
-	mayDeselect := !l.isSynchronous && (len(l.topic.Readers) == 0 || l.plan.allows(deselectedGroup))
 	events := slices.DeleteFunc([]event{
 		{2, true, func(context.Context) error { return nil }},
 		{5, true, l.elect},
@@ -48,8 +47,8 @@ func (l *life) undergoEvent(ctx context.Context) error {
 		{3, mayChangePolicy, l.changePolicy},
 		{3, mayTrim && l.topic.Settings()["cleanup.policy"] != "compact", l.deleteRecords},
 		{2, mayTrim && l.mayRecoverDeletedRecords(), l.sufferWrongRetention},
-		{2, mayDeselect, l.toggleSelection},
-		{1, l.plan.allows(abandonedGroups) && len(l.topic.Readers) > 0, l.abandonGroups},
+		{2, !l.isSynchronous, l.toggleSelection},
+		{1, len(l.topic.Readers) > 0, l.abandonGroups},
 		{1, true, l.deleteTopic},
 		{2, isSelected, l.reuseName},
 		{1, isSelected, l.deleteAndRecover},

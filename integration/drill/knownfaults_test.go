@@ -13,12 +13,6 @@ const (
 	newTableReplica  ingredient = "new-table-replica"
 	policyChange     ingredient = "policy-change"
 	synchronousTable ingredient = "synchronous-table"
-
-	abandonedGroups  ingredient = "abandoned-groups"
-	lateFirstCommit  ingredient = "late-first-commit"
-	shareGroup       ingredient = "share-group"
-	deselectedGroup  ingredient = "deselected-group"
-	lossDuringOutage ingredient = "loss-during-outage"
 )
 
 // knownFaults describes what fails with each ingredient.
@@ -29,10 +23,4 @@ var knownFaults = map[ingredient]string{
 	newTableReplica:  "records are called superseded once a new replica of a cleaned log leads",
 	policyChange:     "erase leaves the values from before a topic became compacted",
 	synchronousTable: "the acks of a compacted topic do not wait for the backup",
-
-	abandonedGroups:  "many groups displace all groups of their topic from the backup",
-	lateFirstCommit:  "a group skips a partition for which it has no stored offset",
-	shareGroup:       "a share group is not stored, and skips its queue",
-	deselectedGroup:  "the groups of a deselected topic leave the backup before its records",
-	lossDuringOutage: "the backups of two brokers end at different times, and are combined as one moment",
 }

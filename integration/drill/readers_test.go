@@ -30,7 +30,7 @@ func (l *life) addReaders() {
 	if !kafka.IsBefore(l.plan.kafka, "4.0") {
 		kinds = append(kinds, oracle.ConsumerGroup)
 	}
-	if !kafka.IsBefore(l.plan.kafka, "4.2") && l.plan.allows(shareGroup) {
+	if !kafka.IsBefore(l.plan.kafka, "4.2") {
 		kinds = append(kinds, oracle.ShareGroup)
 	}
 	for i := range l.random.IntN(4) {
@@ -50,10 +50,7 @@ func (l *life) consume(ctx context.Context) error {
 		isReset := chance(l.random, 15)
 		for id, p := range l.topic.Partitions {
 			offset, hasOffset := offsets[int32(id)]
-			mayBegin := len(reader.Commits) == 0
-			if l.plan.allows(lateFirstCommit) {
-				mayBegin = id == 0 || chance(l.random, 40)
-			}
+			mayBegin := id == 0 || chance(l.random, 40)
 			if isReset {
 				offset = 0
 			}
