@@ -29,7 +29,8 @@ func newTableScene(t *testing.T) *replayScene {
 	return s
 }
 
-// encodeTableBatch encodes the record "a=1", the tombstone "a=" with a delete horizon, a record without a key, or the gap "_".
+// encodeTableBatch encodes the record "a=1", the tombstone "a=" with a delete horizon, the original tombstone "a=!", a record without
+// a key, or the gap "_".
 func encodeTableBatch(offset int64, leaderEpoch int32, word string) []byte {
 	timestamp := minute(offset).UnixMilli()
 	batch := kmsg.RecordBatch{FirstOffset: offset, PartitionLeaderEpoch: leaderEpoch, FirstTimestamp: timestamp, MaxTimestamp: timestamp}
@@ -42,6 +43,8 @@ func encodeTableBatch(offset int64, leaderEpoch int32, word string) []byte {
 		const deleteHorizon = 1 << 6
 		batch.Attributes, batch.FirstTimestamp = deleteHorizon, time.Now().Add(24*time.Hour).UnixMilli()
 		record = kmsg.Record{Key: []byte(key), TimestampDelta64: timestamp - batch.FirstTimestamp}
+	} else if value == "!" {
+		record = kmsg.Record{Key: []byte(key)}
 	} else if hasKey {
 		record.Key = []byte(key)
 	}

@@ -24,7 +24,7 @@ type Erasure struct {
 	// before these offsets, which are indexed by partition number, and all records of earlier topics with the name.
 	TopicID         string  `json:"topic_id,omitempty"`
 	LogStartOffsets []int64 `json:"log_start_offsets,omitempty"`
-	// Compacted reports whether that topic is backed up as copies, of which the erasure removes the replaced ones.
+	// Compacted reports whether that topic is compacted, or has copies. The erasure removes the uploads that its last copy has replaced.
 	Compacted bool `json:"compacted,omitempty"`
 	// Searched reports whether the search of the cluster's own backup has succeeded.
 	Searched bool           `json:"searched"`
@@ -127,8 +127,8 @@ func (e *Erasure) WriteText(w io.Writer) error {
 		text += "WARNING: there was nothing to erase under this name. If you expected records, check the name with walbridge backup list.\n"
 	}
 	if e.Compacted {
-		text += "That includes the replaced copies of this compacted topic. A deleted or overwritten value stays in the backup until Kafka's " +
-			"cleaner has removed it and a later copy is complete. Each leader election starts a copy.\n"
+		text += "That includes all that the last copy of this compacted topic has replaced. A deleted or overwritten value stays in the " +
+			"backup until Kafka's cleaner has removed it and a later copy is complete. Each leader election starts a copy.\n"
 	}
 
 	if unchecked := e.unchecked(); len(unchecked) > 0 {

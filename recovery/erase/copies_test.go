@@ -1,6 +1,7 @@
 package erase
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -39,13 +40,27 @@ func TestEraseCopies(t *testing.T) {
 	release := func(w *world, old, _ testTopic) { w.pinDeletion(old) }
 	runCases(t, map[string]test{
 		"a replaced copy goes":             {prepare: release, newRecords: 3, new: upTo(3)},
-		"not if its successor has a gap":   {prepare: release, newRecords: 2, old: upTo(3), new: upTo(2), err: "the replaced copies of secret-0 stay"},
-		"not before the pins release it":   {prepare: func(w *world, _, _ testTopic) { w.pins.Partitions[4].HighWatermark = 2; w.pinLogStart(0) }, newRecords: 3, old: upTo(3), new: upTo(3)},
+		"not if its successor has a gap":   {prepare: release, newRecords: 2, old: upTo(3), new: upTo(2), err: "secret-0 stay, because the buckets have no whole copy"},
+		"not before the pins release it":   {prepare: func(w *world, _, _ testTopic) { w.pins.Partitions[4].HighWatermark = 2; w.pinLogStart(0) }, newRecords: 3, old: upTo(3), new: upTo(3), err: "Kafka has lost"},
 		"a deleted topic's copies go":      {prepare: func(w *world, _, _ testTopic) { w.deleteTopics() }, newRecords: 2},
 		"not while only Kafka has deleted": {prepare: func(w *world, _, _ testTopic) { w.setKafka(Topic{}) }, newRecords: 3, old: upTo(3), new: upTo(3), err: "disagree"},
 		"deleted records go from both": {
 			prepare:    func(w *world, _, _ testTopic) { w.pins.Partitions[4].HighWatermark = 2; w.deleteRecords(2) },
-			newRecords: 3, old: []int64{2}, new: []int64{2},
+			newRecords: 3, old: []int64{2}, new: []int64{2}, err: "Kafka has lost",
+		},
+		"a deleted topic's copy without a pin goes": {
+			prepare: func(w *world, _, _ testTopic) { w.pins.Partitions = w.pins.Partitions[:3]; w.deleteTopics() }, newRecords: 3,
+		},
+		"an existing topic's too": {
+			prepare: func(w *world, _, _ testTopic) {
+				w.pins.Partitions = slices.Delete(w.pins.Partitions, 3, 4)
+				w.pinLogStart(0)
+			},
+			newRecords: 3, new: upTo(3),
+		},
+		"not if it may be the only one": {
+			prepare:    func(w *world, _, _ testTopic) { w.pins.Partitions = w.pins.Partitions[:3]; w.pinLogStart(0) },
+			newRecords: 3, old: upTo(3), new: upTo(3), err: "no whole copy",
 		},
 		"the erasure waits for a release that is due": {
 			prepare:    func(w *world, old, _ testTopic) { time.AfterFunc(time.Minute, func() { w.pinDeletion(old) }) },
@@ -86,5 +101,75 @@ func TestACopyThatBeginsDuringTheErasureStays(t *testing.T) {
 		require.Empty(t, w.grep(old))
 		require.Equal(t, upTo(3), w.grep(current))
 		require.Equal(t, upTo(3), w.grep(later))
+	})
+}
+
+// Each case has the own sections of five records, and a copy of the first three.
+func TestEraseOwnSectionsBelowACopy(t *testing.T) {
+	type test struct {
+		copied int64
+		change func(own *framev1.Pin)
+		left   []int64
+		err    string
+	}
+	runCases(t, map[string]test{
+		"they go":                      {copied: 3, left: []int64{3, 4}},
+		"not if the copy has a hole":   {copied: 2, left: upTo(5), err: "no whole copy"},
+		"not if the log above has one": {copied: 3, change: func(own *framev1.Pin) { own.Uploaded.EndOffset = 6 }, left: upTo(5), err: "no whole copy"},
+		"not if the copy ends lower":   {copied: 3, change: func(own *framev1.Pin) { own.CopiedBelow = 4 }, left: upTo(5), err: "no whole copy"},
+		"not without the leader's pin": {copied: 3, change: func(own *framev1.Pin) { own.CopiedBelow = 0 }, left: upTo(5), err: "upgrade its agent"},
+		"not while a new leader copies": {
+			copied: 3, left: upTo(5), err: "not complete yet",
+			change: func(own *framev1.Pin) { own.LeaderEpoch, own.CopiedBelow, own.LacksCopySinceMs = 1, 0, new(int64(1)) },
+		},
+		"a former log above the copy fails the erasure": {
+			copied: 3, left: []int64{3, 4}, err: "Kafka has lost",
+			change: func(own *framev1.Pin) {
+				own.LeaderEpoch, own.RecentEpochs = 1, []*framev1.EpochStart{{}, {Epoch: 1, StartOffset: 3}}
+				own.HighWatermark, own.Uploaded.EndOffset = 3, 3
+			},
+		},
+	}, func(t *testing.T, c test) {
+		w := newWorld(t, true)
+		w.HighWatermark = new(int64(5))
+		w.PutFrame(nil, w.section(secret, 0, 2, 1), w.section(secret, 2, 3, 1))
+		copied := w.putCopy(1, "COPY", c.copied)
+		w.changePins(func(set *framev1.PinSet) {
+			own := set.Partitions[0]
+			own.CopiedBelow, own.HighWatermark, own.Uploaded = 3, 5, &framev1.UploadedRange{StartOffset: 3, EndOffset: 5}
+			if c.change != nil {
+				c.change(own)
+			}
+		})
+
+		err := w.erase()
+
+		if c.err == "" {
+			require.NoError(t, err)
+			require.Equal(t, upTo(5), w.readable(secret))
+		} else {
+			require.ErrorContains(t, err, c.err)
+		}
+		require.Equal(t, c.left, w.grep(secret))
+		require.Equal(t, upTo(c.copied), w.grep(copied))
+	})
+}
+
+func TestFindSeesWhatNoReaderReturns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, true)
+		find := func() bool {
+			eraser, err := New(w.newCommand(unwrapped).Options)
+			require.NoError(t, err)
+			isFound, err := eraser.Find(t.Context())
+			require.NoError(t, err)
+			return isFound
+		}
+		w.PutFrame(nil, w.record(kept, 0))
+		require.False(t, find())
+		w.putCopy(1, "ORPHAN", 1)
+		w.changePins(func(set *framev1.PinSet) { set.Partitions = set.Partitions[1:3] })
+		require.NotContains(t, w.readTopics(), secret.id)
+		require.True(t, find())
 	})
 }

@@ -125,7 +125,7 @@ func (e *Eraser) Run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := e.witnesses.replaced.findSuccessors(ctx, e.store, e.opts, e.witnesses.goal, e.witnesses.pins); err != nil {
+	if err := e.witnesses.replaced.findSuccessors(ctx, e.store, e.opts, e.witnesses.goal); err != nil {
 		return err
 	}
 	var previous *round
@@ -160,7 +160,7 @@ func (e *Eraser) Run(ctx context.Context) (err error) {
 	}
 }
 
-// IsCompacted reports whether the topic that exists is backed up as copies. Call it after a successful Run.
+// IsCompacted reports whether the topic that exists is compacted, or has copies. Call it after a successful Run.
 func (e *Eraser) IsCompacted() bool {
 	return catalog.IsCopied(e.witnesses.pins.Of(e.witnesses.goal.ID, 0))
 }

@@ -11,6 +11,8 @@
 // A gap that is left after a finished request counts as lost. Only the next daily check requests it again, so that no fault can keep
 // the agent uploading.
 //
+// A copy in progress cannot be judged, but a loss may have hit it too. So another check follows when such copies have ended.
+//
 // Once it has nothing to request, the Auditor also searches for the tiered records that precede the broker's uploads (tiered.go).
 package audit
 
@@ -18,6 +20,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"maps"
 	"sync/atomic"
 	"time"
 
@@ -51,7 +54,7 @@ type Report struct {
 	Progress *walbridgev1.AgentReport
 }
 
-// uploads returns the pins of the partitions that the broker uploads. A compacted partition counts as its complete copies.
+// uploads returns the pins of the partitions that the broker uploads. A complete copy counts as a partition of its own.
 func (r Report) uploads() map[catalog.Partition]*framev1.Pin {
 	isDeleted := map[string]bool{}
 	for _, id := range r.Pins.GetDeletedTopicIds() {
@@ -66,6 +69,17 @@ func (r Report) uploads() map[catalog.Partition]*framev1.Pin {
 		}
 	}
 	return uploads
+}
+
+// copiesInProgress returns the set of the copies that have begun, and are not complete.
+func (r Report) copiesInProgress() map[catalog.TopicID]bool {
+	copies := map[catalog.TopicID]bool{}
+	for _, pin := range r.Pins.GetPartitions() {
+		if pin.GetCopy() != nil && pin.GetUploaded() != nil && !catalog.IsCompleteCopy(pin) && len(pin.GetTopicId()) == len(catalog.TopicID{}) {
+			copies[catalog.TopicID(pin.GetTopicId())] = true
+		}
+	}
+	return copies
 }
 
 // Options configures an Auditor. Fields without a default are required.
@@ -100,6 +114,8 @@ type Auditor struct {
 	// firstChecked has the partitions of the first check, until the broker has settled.
 	firstChecked map[catalog.Partition]*framev1.Pin
 	settledAt    time.Time
+	// unjudged has the copies that were in progress at the last check, if another check must follow them.
+	unjudged map[catalog.TopicID]bool
 }
 
 // result is the outcome of the checks so far.
@@ -153,7 +169,20 @@ func (a *Auditor) isDue(report Report) bool {
 		}
 		return a.reupload.hasEnded() && (a.result.Load().err == nil || isScheduled)
 	}
-	return isScheduled || a.isRequested.Load() || a.hasSettledWithNewPartitions(report)
+	return isScheduled || a.isRequested.Load() || a.hasSettledWithNewPartitions(report) || a.haveUnjudgedEnded(report)
+}
+
+// haveUnjudgedEnded reports whether the last check has left copies to a later one, and none of them is in progress any more.
+func (a *Auditor) haveUnjudgedEnded(report Report) bool {
+	if len(a.unjudged) == 0 || a.result.Load().err != nil {
+		return false
+	}
+	for id := range report.copiesInProgress() {
+		if a.unjudged[id] {
+			return false
+		}
+	}
+	return true
 }
 
 // hasSettledWithNewPartitions reports at most once that the broker has come to lead partitions that the first check did not cover.
@@ -188,7 +217,7 @@ func (a *Auditor) check(ctx context.Context, report Report) {
 	tried, wanted := previous.tried, missing.onDisk(uploads)
 	if a.reupload != nil {
 		if a.reupload.state == finished {
-			tried = tried.union(a.reupload.offsets).union(missing.inCopies()) // The agent's answer is a copy with a new ID.
+			tried = tried.union(a.reupload.offsets).union(missing.inSuccessorsOf(a.reupload.offsets))
 		}
 		wanted = wanted.minus(tried)
 	}
@@ -207,6 +236,13 @@ func (a *Auditor) check(ctx context.Context, report Report) {
 	current := &result{checkedAt: started, missing: missing, tried: tried.intersect(missing), tiered: tiered}
 	a.logChanges(previous, current)
 	a.result.Store(current)
+	// A check that only follows copies, and finds nothing, ends the series. Otherwise frequent elections would keep it going.
+	isSeriesOver := len(a.unjudged) > 0 && !wasRequested && started.Before(a.nextCheck) && len(wanted) == 0
+	pending := report.copiesInProgress()
+	if isSeriesOver {
+		maps.DeleteFunc(pending, func(id catalog.TopicID, _ bool) bool { return !a.unjudged[id] })
+	}
+	a.unjudged = pending
 	a.nextCheck = started.Add(Interval)
 	if previous.checkedAt.IsZero() {
 		a.firstChecked, a.settledAt = uploads, started.Add(settleTime)
@@ -239,8 +275,16 @@ func (a *Auditor) findConfirmed(ctx context.Context, uploads map[catalog.Partiti
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	missing, err := a.findMissing(ctx, uploads)
-	if err != nil || len(missing.minus(known)) == 0 {
+	if err != nil || len(missing) == 0 {
 		return missing, err
+	}
+	stored, err := catalog.ReadPins(ctx, a.opts.Store, a.opts.ClusterID)
+	if err != nil {
+		return nil, err
+	}
+	missing = missing.inLog(stored.WithoutStale(uploads))
+	if len(missing.minus(known)) == 0 {
+		return missing, nil
 	}
 	stillMissing, err := a.findMissing(ctx, a.opts.Report().uploads())
 	return missing.intersect(stillMissing), err

@@ -506,3 +506,65 @@ func TestJudgesOnlyCompleteCopies(t *testing.T) {
 		h.requireRequest()
 	})
 }
+
+func TestACheckFollowsTheCopiesInProgress(t *testing.T) {
+	run(t, func(h *host) {
+		report := func(copyPin *framev1.Pin, isComplete bool) {
+			copyPin = proto.CloneOf(copyPin)
+			if !isComplete {
+				copyPin.Copy.CompletedAtMs = 0
+			}
+			h.changePins(func(pins *walbridgev1.RetentionPins) { pins.Partitions = append(pins.Partitions[:1], copyPin) })
+			settle()
+		}
+		damaged := catalogtest.CopyPin(1, 0, 10)
+		h.PutFrame(nil, h.SectionOfCopy(damaged, catalogtest.Batch(0, 0), 0, 4))
+		report(damaged, false)
+		h.requireStatus(missing{})
+
+		report(damaged, true)
+		h.requireStatus(missing{reuploading: 5})
+		require.Equal(h.t, damaged.GetTopicId(), h.auditor.Request().GetRanges()[0].GetTopicId())
+	})
+}
+
+func TestElectionsDoNotKeepTheChecksGoing(t *testing.T) {
+	run(t, func(h *host) {
+		for number := range int64(5) {
+			pending := catalogtest.CopyPin(number, 0, 10)
+			pending.Copy.CompletedAtMs = 0
+			h.changePins(func(pins *walbridgev1.RetentionPins) { pins.Partitions = append(pins.Partitions[:1], pending) })
+			settle()
+		}
+		require.EqualValues(h.t, 2, h.reads.Load())
+	})
+}
+
+func TestJudgesTheOwnSectionsAboveACopyInProgress(t *testing.T) {
+	run(t, func(h *host) {
+		h.changePin(func(pin *framev1.Pin) {
+			pin.BackedUp, pin.Selected, pin.LacksCopySinceMs, pin.Uploaded.StartOffset = false, true, new(int64(1)), 50
+		})
+		h.lose(0, 7)
+		settle()
+		h.requireRequest(storedlog.Range{First: 70, Last: 79})
+	})
+}
+
+// A leader that is cut off from the controller still reports its partition.
+func TestErasedRecordsAreNotUploadedAgain(t *testing.T) {
+	for _, stored := range []*framev1.PinSet{
+		{DeletedTopics: []*framev1.DeletedTopic{{TopicId: catalogtest.TopicID[:]}}},
+		{Partitions: []*framev1.Pin{{TopicId: catalogtest.TopicID[:], Topic: catalogtest.Topic, LeaderEpoch: 1, LogStartOffset: 10}}},
+	} {
+		run(t, func(h *host) {
+			for zone := range h.Buckets {
+				h.Put(zone, catalogtest.Cluster+"/pins/2-1", catalog.MarshalChecksummed(stored))
+			}
+			h.lose(0)
+			settle()
+			h.requireStatus(missing{})
+			h.requireRequest()
+		})
+	}
+}

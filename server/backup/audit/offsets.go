@@ -68,15 +68,21 @@ func (o offsets) onDisk(uploads map[catalog.Partition]*framev1.Pin) offsets {
 	return o.from(uploads, func(pin *framev1.Pin) int64 { return pin.GetUploaded().GetLocalLogStartOffset() })
 }
 
-// inCopies returns the offsets in the copies of compacted partitions.
-func (o offsets) inCopies() offsets {
-	result := offsets{}
-	for partition, ranges := range o {
+// inSuccessorsOf returns the offsets in the copies of the partitions whose earlier copies are in another set. The agent answers a request
+// for a copy with a new one.
+func (o offsets) inSuccessorsOf(requested offsets) offsets {
+	isReplaced := map[string]bool{}
+	for partition := range requested {
 		if partition.TopicID.IsCopy() {
-			result[partition] = ranges
+			isReplaced[partition.String()] = true
 		}
 	}
-	return result
+	return o.transform(func(p catalog.Partition, ranges storedlog.Ranges) storedlog.Ranges {
+		if !p.TopicID.IsCopy() || !isReplaced[p.String()] {
+			return nil
+		}
+		return ranges
+	})
 }
 
 func (o offsets) partitions() []catalog.Partition {

@@ -2,8 +2,8 @@ package catalog
 
 import (
 	"cmp"
-	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -11,9 +11,9 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
 
-// A compacted partition is stored as a series of copies (ADR 21). A copy is one leader's upload of the log and of its later records. It
-// is an ordinary stored log with the topic's name, a topic ID of its own, and a pin that names the real ID. This file has the pins of
-// copies, and the rule that releases a copy. copylog.go reads them.
+// A copy is one leader's upload of a cleaned log, below the original batches that the topic's own ID gets (ADR 21). It is an ordinary
+// stored log with the topic's name, a topic ID of its own, and a pin that names the real ID. This file has the pins of copies, and the
+// rule that releases a copy. copylog.go reads them.
 
 // CopyDeadline is how long a partition may lack a complete, current copy before that is a fault.
 const CopyDeadline = time.Hour
@@ -21,7 +21,7 @@ const CopyDeadline = time.Hour
 // IsCopy reports whether an ID is that of a copy. Such an ID is a UUID of version 8, whereas those of Kafka's topics have version 4.
 func (id TopicID) IsCopy() bool { return id[6] == 0x8c && id[7] == 0x0b }
 
-// IsCopied reports whether the leader in a topic's own pin backs up the partition as copies.
+// IsCopied reports whether the partition of a topic's own pin is compacted, or has or needs a copy.
 func IsCopied(pin *framev1.Pin) bool { return pin != nil && pin.LacksCopySinceMs != nil }
 
 // IsCopyOverdue reports whether the partition of a topic's own pin had lacked a complete, current copy for CopyDeadline.
@@ -30,7 +30,7 @@ func IsCopyOverdue(pin *framev1.Pin) bool {
 	return !since.IsZero() && PinTime(pin).Sub(since) >= CopyDeadline
 }
 
-// IsCompleteCopy reports whether a pin is that of a copy whose sections give the partition's table.
+// IsCompleteCopy reports whether a pin is that of a copy whose sections give the partition's table, with the own sections above it.
 func IsCompleteCopy(pin *framev1.Pin) bool { return pin.GetCopy().GetCompletedAtMs() > 0 }
 
 // isWholeCopy reports whether a copy is complete, and its leader has skipped none of its records.
@@ -94,9 +94,16 @@ func (p *Pins) ReleasableCopies() (pins []*framev1.Pin) {
 	return pins
 }
 
-// HasReleasedCopies reports whether any broker lists a copy as deleted.
-func (p *Pins) HasReleasedCopies() bool {
-	return slices.ContainsFunc(slices.Collect(maps.Keys(p.deleted)), TopicID.IsCopy)
+// IsCopiedOver reports whether the latest leader's copy has replaced a section under a topic's own ID.
+func (p *Pins) IsCopiedOver(e *framev1.Entry) bool {
+	return isCopiedOver(p.Of(TopicID(e.GetTopicId()), e.GetPartition()), e)
+}
+
+// isCopiedOver applies a topic's own pin, which may be nil. Only that pin can tell, because a later copy may end below an earlier one, and
+// then needs the sections in between. So may the copy of a later leader.
+func isCopiedOver(own *framev1.Pin, e *framev1.Entry) bool {
+	return !TopicID(e.GetTopicId()).IsCopy() && e.GetRestorable() &&
+		e.GetLeaderEpoch() <= own.GetLeaderEpoch() && e.GetLastOffset() < own.GetCopiedBelow()
 }
 
 // isReplaced reports whether a quorum of buckets has the pin of a later copy with everything that a copy has. The later copy of a log
@@ -111,12 +118,31 @@ func (p *Pins) isReplaced(pin *framev1.Pin) bool {
 	})
 }
 
-// hasLeftTheLog reports whether a copy has ended, and the log start offset has since moved to its end. A running copy is reported
-// together with the topic's own pin.
+// hasLeftTheLog reports whether a copy has ended, and the log start offset has since moved to its end. A leader reports its
+// current copies together with the topic's own pin.
 func (p *Pins) hasLeftTheLog(pin *framev1.Pin) bool {
 	own := p.durable[sourceKeyOf(pin)]
 	logStart := own.GetLogStartOffset()
 	return isLaterReport(own, pin) && logStart > pin.GetLogStartOffset() && logStart >= pin.GetHighWatermark()
+}
+
+// inherit returns a reported pin with what only the partition's stored pin, which may be nil, can show.
+func inherit(reported, stored *framev1.Pin) *framev1.Pin {
+	pin := inheritLack(reported, stored)
+	compactedAt := stored.GetCompactedAtMs()
+	if stored.GetSettings() != nil && !hasCompactPolicy(stored) && hasCompactPolicy(pin) {
+		compactedAt = pin.GetReportedAtMs()
+	}
+	if compactedAt != 0 {
+		pin = proto.CloneOf(pin)
+		pin.CompactedAtMs = compactedAt
+	}
+	return pin
+}
+
+func hasCompactPolicy(pin *framev1.Pin) bool {
+	const key = "cleanup.policy"
+	return strings.Contains(cmp.Or(pin.GetSettings().GetOverrides()[key], pin.GetSettings().GetDefaults()[key]), "compact")
 }
 
 // inheritLack returns a reported pin whose lack of a copy began no later than that of the stored pin, which may be nil. Otherwise
