@@ -78,7 +78,6 @@ func (d *drill) live() {
 	d.eraseSome(func(others []*life) {
 		d.rehearse()
 		d.each(others, (*life).undergoEvent)
-		d.settleTables(others)
 	})
 	d.runApplications()
 	d.loseCluster()
@@ -137,7 +136,6 @@ func (d *drill) runRound(u upheaval) {
 		require.NoError(d.t, victim.Broker.Start(d.t.Context()))
 		d.awaitInSync()
 	}
-	d.settleTables(d.lives)
 	switch u {
 	case bucketDamage:
 		d.damageBuckets()
@@ -150,13 +148,6 @@ func (d *drill) runRound(u upheaval) {
 		d.loseCluster()
 	}
 	d.endOutage()
-}
-
-// settleTables keeps the next loss away from the initial uploads of tables.
-func (d *drill) settleTables(lives []*life) {
-	if !d.plan.allows(lossDuringCopy) {
-		d.settle(slices.DeleteFunc(slices.Clone(lives), func(l *life) bool { return !l.topic.WasCompacted() }))
-	}
 }
 
 // endOutage starts the daemon that is down, if there is one.

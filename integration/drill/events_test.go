@@ -36,17 +36,16 @@ func (l *life) undergoEvent(ctx context.Context) error {
 		return err
 	}
 	isSelected := !l.topic.IsDeselected
-	mayTrim := !l.topic.WasCompacted() || l.plan.allows(trimmedTable)
-	mayChangePolicy := l.plan.allows(policyChange) && !l.isTiered && (!l.isSynchronous || l.plan.allows(synchronousTable))
+
 	events := slices.DeleteFunc([]event{
 		{2, true, func(context.Context) error { return nil }},
 		{5, true, l.elect},
-		{2, !l.topic.WasCompacted() || l.plan.allows(newTableReplica), l.replaceReplica},
+		{2, true, l.replaceReplica},
 		{2, true, l.addPartitions},
 		{1, true, l.changeSetting},
-		{3, mayChangePolicy, l.changePolicy},
-		{3, mayTrim && l.topic.Settings()["cleanup.policy"] != "compact", l.deleteRecords},
-		{2, mayTrim && l.mayRecoverDeletedRecords(), l.sufferWrongRetention},
+		{3, !l.isTiered, l.changePolicy},
+		{3, l.topic.Settings()["cleanup.policy"] != "compact", l.deleteRecords},
+		{2, isSelected, l.sufferWrongRetention},
 		{2, !l.isSynchronous, l.toggleSelection},
 		{1, len(l.topic.Readers) > 0, l.abandonGroups},
 		{1, true, l.deleteTopic},
@@ -150,15 +149,10 @@ func (l *life) configure(ctx context.Context, changes map[string]string) error {
 
 // deleteRecords trims the logs. Half of the time, that was an accident.
 func (l *life) deleteRecords(ctx context.Context) error {
-	mayRecover := l.mayRecoverDeletedRecords()
-	if err := l.trim(ctx); err != nil || chance(l.random, 50) || !mayRecover {
+	if err := l.trim(ctx); err != nil || chance(l.random, 50) || l.topic.IsDeselected {
 		return err
 	}
 	return l.recoverDeletedRecords(ctx)
-}
-
-func (l *life) mayRecoverDeletedRecords() bool {
-	return !l.topic.IsDeselected && (!l.wasEmptied || l.plan.allows(emptiedLog))
 }
 
 // trim gives each partition another log start.
@@ -166,7 +160,6 @@ func (l *life) trim(ctx context.Context) error {
 	starts := map[int32]int64{}
 	for id, p := range l.topic.Partitions {
 		starts[int32(id)] = l.random.Int64N(p.End() + 1)
-		l.wasEmptied = l.wasEmptied || p.End() > 0 && starts[int32(id)] == p.End()
 	}
 	l.logf("DeleteRecords below %.120s", fmt.Sprint(starts))
 	return await.Until(ctx, patience, "the records are deleted", func(ctx context.Context) error {
@@ -184,7 +177,6 @@ func (l *life) sufferWrongRetention(ctx context.Context) error {
 	for key := range accident {
 		correction[key] = l.topic.Settings()[key]
 	}
-	l.wasEmptied = true
 	if err := l.configure(ctx, accident); err != nil {
 		return err
 	}

@@ -40,8 +40,6 @@ type life struct {
 	uncommitted map[string]bool
 	// wasRecovered reports whether an earlier topic ID has had some of the records too.
 	wasRecovered bool
-	// wasEmptied reports whether an earlier event has deleted all records of a partition.
-	wasEmptied bool
 	// mustBeErased has the IDs of the records that no bucket may have after the erasure.
 	mustBeErased map[string]bool
 	// hasLastingGap is set once the drill has reported that the backup does not become complete.
@@ -57,7 +55,7 @@ func (d *drill) newLife(s *site, index int) *life {
 	l := &life{drill: d, site: s, random: random, configs: map[string]string{}, uncommitted: map[string]bool{}}
 	isTable := chance(random, 40)
 	l.isTiered = chance(random, 20) && !isTable
-	l.isSynchronous = chance(random, 25) && (!isTable || d.plan.allows(synchronousTable))
+	l.isSynchronous = chance(random, 25)
 	l.isTransactional = chance(random, 30) && !l.isSynchronous
 	l.isLogAppendTime = chance(random, 15)
 	l.isSegmented = chance(random, 25) && isTable && !l.isTransactional
@@ -98,9 +96,6 @@ func (l *life) isTable() bool { return oracle.IsCompacted(l.topic.Settings()) }
 // create creates a topic with partitions on random replicas, and gives it readers.
 func (l *life) create(ctx context.Context, name string, partitions int) error {
 	factor := 1 + l.random.IntN(len(l.site.Zones))
-	if oracle.IsCompacted(l.configs) && !l.plan.allows(newTableReplica) { // An unreplicated partition moves in an election.
-		factor = len(l.site.Zones)
-	}
 	var replicas [][]int32
 	for range partitions {
 		replicas = append(replicas, l.randomReplicas(factor))

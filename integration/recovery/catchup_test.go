@@ -71,7 +71,7 @@ func forBothBackups(t *testing.T, c *fixture.Cluster, bytesPerSecond float64, te
 	require.NoError(t, c.CreateTopicOn(t.Context(), asyncTopic, nil, replicas...))
 	require.NoError(t, c.CreateTopicOn(t.Context(), synchronousTopic, nil, replicas...))
 	selectSyncTopics(t, c, synchronousTopic)
-	awaitSyncStatus(t, c.Zones[0], steadyPartitions, 0)
+	awaitSyncStatus(t, c.Zones[0], steadyPartitions)
 	warmUp := startSteadyLoad(t, c, asyncTopic, bytesPerSecond/3) // A cold JVM would be a disturbance too.
 	require.NoError(t, warmUp.Stop(t.Context()))
 	t.Run("asynchronous", func(t *testing.T) { test(t, startSteadyLoad(t, c, asyncTopic, bytesPerSecond)) })

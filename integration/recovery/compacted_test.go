@@ -116,7 +116,7 @@ func TestCompactedTopicComesBack(t *testing.T) {
 	quiet := time.Now().UnixMilli()
 	for partition := range int32(2) {
 		awaitPin(t, lost, changelog, func(pin *framev1.Pin) bool {
-			return pin.GetPartition() == partition && pin.GetCopy().GetCompletedAtMs() > 0 && pin.GetReportedAtMs() > quiet
+			return pin.GetPartition() == partition && pin.GetCopy() == nil && pin.GetLacksCopySinceMs() == 0 && pin.GetReportedAtMs() > quiet
 		})
 	}
 	groups, err := lost.Admin().ListGroups(ctx)
@@ -144,7 +144,7 @@ func TestCompactedTopicComesBack(t *testing.T) {
 	b.await(t, c)
 }
 
-// The copy has gaps, a tombstone with a delete horizon, and a log start offset within a gap.
+// The copy has gaps, a tombstone with a delete horizon, and a log start offset within a gap. The topic's own sections continue it.
 func TestRestoreOfACompactedTopic(t *testing.T) {
 	const topic = "table"
 	ctx := t.Context()

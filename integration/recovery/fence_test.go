@@ -46,7 +46,7 @@ func testForgedMarkers(t *testing.T, c *fixture.Cluster, z *testbed.Zone) {
 	createTopic(t, c, selected, int32(z.Broker.ID))
 	createTopic(t, c, unselected, int32(z.Broker.ID))
 	selectSyncTopics(t, c, selected)
-	awaitSyncStatus(t, z, 1, 0)
+	awaitSyncStatus(t, z, 1)
 	client := newClient(t, c)
 	require.NoError(t, client.ProduceSync(fixture.Deadline(t, time.Minute), &kgo.Record{Topic: selected}).FirstErr())
 

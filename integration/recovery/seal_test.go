@@ -40,7 +40,7 @@ func restoreFrozenBroker(t *testing.T, buckets gcstest.Options) (lost []int64) {
 	zombie := c.Zones[0]
 	createTopic(t, c, zombieTopic, 1)
 	selectSyncTopics(t, c, zombieTopic)
-	awaitSyncStatus(t, zombie, 1, 0)
+	awaitSyncStatus(t, zombie, 1)
 	producer := startZombieProducer(t, c, zombie)
 	fixture.Eventually(t, "the load runs", func(context.Context) error {
 		return fixture.ErrorUnless(producer.count() >= 500, "%d acks", producer.count())

@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -51,7 +50,7 @@ func TestSyncBackup(t *testing.T) {
 	createTopic(t, c, idempotentTopic, 1)
 	createTopic(t, c, asyncTopic, 1, 1, 1)
 	selectSyncTopics(t, c, producerTopics)
-	awaitSyncStatus(t, host, syncPartitions, 0)
+	awaitSyncStatus(t, host, syncPartitions)
 
 	java, control := startJavaProducer(t, c, javaTopic), startJavaProducer(t, c, asyncTopic)
 	librdkafka, idempotent := startLibrdkafkaProducer(t, c, librdkafkaTopic, false), startLibrdkafkaProducer(t, c, idempotentTopic, true)
@@ -125,17 +124,18 @@ func TestSyncBackup(t *testing.T) {
 		other := c.Zones[1]
 		require.NoError(t, c.CreateTopicOn(ctx, compactedTopic, map[string]string{"cleanup.policy": "compact"}, []int32{2}))
 		selectSyncTopics(t, c, compactedTopic)
-		awaitSyncStatus(t, other, 0, 1)
-		record := &kgo.Record{Topic: compactedTopic, Key: []byte("key")}
-		require.NoError(t, newClient(t, c).ProduceSync(fixture.Deadline(t, time.Minute), record).FirstErr())
-
-		selectSyncTopics(t, c, "(?!"+compactedTopic+"$).*") // The remedy begins with this.
-		fixture.Eventually(t, "the fault has ended", func(ctx context.Context) error {
-			status, err := other.Status(ctx)
-			report := status.GetAgent().GetReport()
-			isFaulty := slices.ContainsFunc(report.GetIneligibleTopics(), (*walbridgev1.IneligibleTopic).GetSyncSelected)
-			return errors.Join(err, fixture.ErrorUnless(!isFaulty && len(report.GetSyncPartitions()) > 0, "report: %v", report))
-		})
+		awaitSyncStatus(t, other, 1)
+		require.NoError(t, other.Daemon.Pause())
+		acked := make(chan error, 1)
+		newClient(t, c).Produce(ctx, &kgo.Record{Topic: compactedTopic, Key: []byte("key")}, func(_ *kgo.Record, err error) { acked <- err })
+		select {
+		case err := <-acked:
+			t.Errorf("the ack has not waited for the daemon: %v", err)
+			acked <- nil
+		case <-time.After(2 * time.Second):
+		}
+		require.NoError(t, other.Daemon.Resume())
+		require.NoError(t, <-acked)
 	})
 }
 
@@ -144,7 +144,7 @@ func testFrozenBroker(t *testing.T, c *fixture.Cluster, zombie *testbed.Zone) {
 	ctx := t.Context()
 	createTopic(t, c, zombieTopic, 1)
 	selectSyncTopics(t, c, producerTopics, zombieTopic)
-	awaitSyncStatus(t, zombie, syncPartitions+1, 0)
+	awaitSyncStatus(t, zombie, syncPartitions+1)
 	// This client reaches only the zombie, as if it were on its side of a network partition.
 	client := newClient(t, c, kgo.Dialer(func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, zombie.Broker.Address())
@@ -184,21 +184,13 @@ func selectSyncTopics(t *testing.T, c *fixture.Cluster, topics ...string) {
 	require.NoError(t, kafka.Configure(t.Context(), kadm.NewClient(newClient(t, c)), change))
 }
 
-// awaitSyncStatus waits until a daemon's status has these numbers of synchronous partitions, and of selected topics that are
-// not synchronous.
-func awaitSyncStatus(t *testing.T, z *testbed.Zone, synchronous, ineligible int) {
+// awaitSyncStatus waits until a daemon's status has this number of synchronous partitions.
+func awaitSyncStatus(t *testing.T, z *testbed.Zone, synchronous int) {
 	t.Helper()
 	fixture.Eventually(t, "the status shows the selection", func(ctx context.Context) error {
 		status, err := z.Status(ctx)
 		report := status.GetAgent().GetReport()
-		selectedIneligible := 0
-		for _, p := range report.GetIneligibleTopics() {
-			if p.GetSyncSelected() {
-				selectedIneligible++
-			}
-		}
-		matches := len(report.GetSyncPartitions()) == synchronous && selectedIneligible == ineligible
-		return errors.Join(err, fixture.ErrorUnless(matches, "report: %v", report))
+		return errors.Join(err, fixture.ErrorUnless(len(report.GetSyncPartitions()) == synchronous, "report: %v", report))
 	})
 }
 

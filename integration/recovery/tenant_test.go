@@ -24,7 +24,7 @@ func TestOversizedBatch(t *testing.T) {
 	require.NoError(t, c.CreateTopic(t.Context(), unselectedTopic, 1, largeBatches))
 	createTopic(t, c, neighbourTopic, 1)
 	selectSyncTopics(t, c, tenantTopic, neighbourTopic)
-	awaitSyncStatus(t, c.Zones[0], 2, 0)
+	awaitSyncStatus(t, c.Zones[0], 2)
 	ctx := fixture.Deadline(t, 3*time.Minute)
 
 	produce := func(client *kgo.Client, topic string, valueBytes int) error {

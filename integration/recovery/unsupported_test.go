@@ -66,7 +66,7 @@ func TestUnsupportedBatch(t *testing.T) {
 		require.NoError(t, kafka.Configure(ctx, kadm.NewClient(newClient(t, c)), lists))
 	}
 	selectTopics(async+","+damaged, sync)
-	awaitSyncStatus(t, z, 1, 0)
+	awaitSyncStatus(t, z, 1)
 	require.NoError(t, produce(async, 1, oversized))
 	require.ErrorIs(t, produce(sync, 1, oversized), kerr.MessageTooLarge, "the buckets would lack an acknowledged record")
 	require.NoError(t, errors.Join(produce(async, 3, 100), produce(sync, 3, 100)))
@@ -102,7 +102,7 @@ func TestUnsupportedBatch(t *testing.T) {
 	selectTopics(async+","+damaged+","+sync, "")
 	fixture.AwaitOutput(t, status, 0, "synchronous: 0, records not uploaded yet: 0")
 	selectTopics(async+","+damaged, sync)
-	awaitSyncStatus(t, z, 1, 0)
+	awaitSyncStatus(t, z, 1)
 	awaitGaps(t, z, want)
 	require.EqualValues(t, 704, endOffsets(t, c, sync)[0])
 

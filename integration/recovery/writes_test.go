@@ -47,7 +47,7 @@ func TestBackupCombines(t *testing.T) {
 	createTopic(t, c, steadyTopic, leaders...)
 	createTopic(t, c, asyncTopic, leaders...)
 	selectSyncTopics(t, c, steadyTopic)
-	awaitSyncStatus(t, c.Zones[0], partitions, 0)
+	awaitSyncStatus(t, c.Zones[0], partitions)
 
 	// measure returns what five seconds of a load add to the backup, and the writes per second.
 	measure := func(t *testing.T, cfg load.SteadyConfig) (storedCounts, float64) {
@@ -104,7 +104,7 @@ func TestBackupIsolation(t *testing.T) {
 	bucketLink.Limit(25e6, 50*time.Millisecond)
 	createTopic(t, c, probeTopic, 1)
 	selectSyncTopics(t, c, probeTopic)
-	awaitSyncStatus(t, c.Zones[0], 1, 0)
+	awaitSyncStatus(t, c.Zones[0], 1)
 	probe := c.Produce(t, load.SteadyConfig{Topic: probeTopic, Partitions: 1, Rate: 20})
 	require.NoError(t, probe.AwaitAcks(t.Context(), 15))
 	control := meanLatency(probe.Acks(time.Time{})[5:]) // The first acks wait for new connections.

@@ -152,11 +152,11 @@ RELEASE_STEPS += drill
 step-drill: brokers install-upstream
 	$(call go-step,./integration/drill,TestDrill)
 
-# Compacted topics: a Streams application through a rolling restart and a lost cluster, a restore, an old daemon, and the simulator on the
-# oldest and the newest Kafka. With RUN, only the Go tests run.
+# Compacted topics: a Streams application through a rolling restart and a lost cluster, a restore, accidents, an upgrade, and the simulator
+# on the oldest and the newest Kafka. With RUN, only the Go tests run.
 RELEASE_STEPS += compacted
 step-compacted: brokers simulator install-frameworks
-	$(call go-step,./integration/recovery,TestCompactedTopicComesBack TestRestoreOfACompactedTopic TestOldDaemonBesideTheAgent)
+	$(call go-step,./integration/recovery,TestCompactedTopicComesBack TestRestoreOfACompactedTopic TestTablesThroughAccidents TestTablesOfTheReleasedAgent)
 	$(if $(WALBRIDGE_RUN),,printf '%s\n' '$(firstword $(KAFKAS)) table-1-10' '$(NEWEST) table-11-30' | xargs -L 1 -P 2 tools/simulate)
 
 # Buckets that seal: the restore of a frozen broker on the fake of GCS Rapid, and the simulator. With RUN, only the Go test runs.

@@ -16,9 +16,9 @@ import java.util.List;
 import java.util.Set;
 import java.util.concurrent.atomic.AtomicLong;
 
-/** Advances the {@link CopySeries} of all compacted partitions, and holds what they share. Thread-safe. */
+/** Advances the {@link CopySeries} of all partitions, and holds what they share. Thread-safe. */
 final class CopyScheduler {
-    /** The time between two rounds while a copy uploads its backlog. It bounds the pause between two segments. */
+    /** The time between two rounds while a copy is uploading. It bounds the pause between two segments. */
     private static final Duration BUSY_INTERVAL = Duration.ofMillis(50);
     private static final Duration IDLE_INTERVAL = Duration.ofSeconds(1);
 
@@ -29,44 +29,28 @@ final class CopyScheduler {
     private final AtomicLong numbers;
     private final LogThrottle throttle;
     private final OpenSegments openSegments = new OpenSegments();
-    private volatile Support support;
     /** The ids of the copies that may begin. */
     private volatile Set<ByteString> pinned = Set.of();
 
-    /** Whether the storage manager can release copies. Otherwise they would stay forever. */
-    private enum Support { UNKNOWN, YES, NO }
-
     /** @param numbers counts the copies of the broker's process */
-    CopyScheduler(Broker broker, DirtyPartitions dirtyPartitions, AtomicLong numbers, boolean usesDaemon, LogThrottle throttle) {
+    CopyScheduler(Broker broker, DirtyPartitions dirtyPartitions, AtomicLong numbers, LogThrottle throttle) {
         this.broker = broker;
         this.dirtyPartitions = dirtyPartitions;
         this.numbers = numbers;
         this.throttle = throttle;
-        support = usesDaemon ? Support.UNKNOWN : Support.NO;
-    }
-
-    /** Whether the storage manager accepts copies, or has not responded yet. */
-    boolean mayCopy() {
-        return support != Support.NO;
     }
 
     /** Records the daemon's response to a report. Only one thread may call it. */
     void update(ReportAgentResponse response) {
-        support = response.getAcceptsCopies() ? Support.YES : Support.NO;
         pinned = Set.copyOf(response.getPinnedCopiesList());
     }
 
     /** Runs one round, and returns the time until the next. It opens files under Kafka's locks, so its thread must never be interrupted. */
-    Duration advance(List<LogUpload> uploads, long nowNanos) {
-        if (support != Support.YES) {
-            return IDLE_INTERVAL;
-        }
+    Duration advance(List<PartitionBackup> uploads, long nowNanos) {
         openSegments.beginRound();
         boolean isBusy = false;
-        for (LogUpload upload : uploads) {
-            if (upload instanceof CopySeries series) {
-                isBusy |= series.advance(nowNanos);
-            }
+        for (PartitionBackup upload : uploads) {
+            isBusy |= upload.copies().advance(nowNanos);
         }
         return isBusy ? BUSY_INTERVAL : IDLE_INTERVAL;
     }
@@ -75,9 +59,9 @@ final class CopyScheduler {
         return new LogCopy(leader, broker.epoch(), numbers.incrementAndGet(), openSegments);
     }
 
-    void beginIfPinned(LogCopy copy) {
+    void beginIfPinned(LogCopy copy, long originalsFrom) {
         if (pinned.contains(ProtoMapping.bytes(copy.id().topicId()))) {
-            copy.begin(dirtyPartitions);
+            copy.begin(dirtyPartitions, originalsFrom);
         }
     }
 

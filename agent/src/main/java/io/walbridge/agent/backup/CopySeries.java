@@ -2,26 +2,26 @@
 package io.walbridge.agent.backup;
 
 import io.walbridge.agent.broker.LeaderPartition;
-import io.walbridge.agent.upload.UploadCursor;
 import io.walbridge.agent.worker.Backoff;
 import io.walbridge.proto.frame.v1.Pin;
-import org.apache.kafka.common.TopicIdPartition;
+import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.errors.NotLeaderOrFollowerException;
 
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
 import java.util.Objects;
+import java.util.concurrent.atomic.AtomicLong;
 import java.util.stream.Stream;
 
 /**
- * The backup of one compacted partition in one leader epoch. It decides when a {@link LogCopy} starts: at once, after a failure or a loss,
- * and periodically, because only a new copy lets the backup forget what the cleaner has removed. The tail of a complete copy continues
- * until the next copy is complete.
+ * Decides when a {@link PartitionBackup} gets a {@link LogCopy} of the log below its original batches (ADR 21). A copy starts with the
+ * upload of a compacted partition, when the upload has met a cleaned batch, and after a loss. It also starts periodically while the
+ * partition is compacted, because only a new copy lets the backup forget what the cleaner has removed. Thread-safe.
  */
-final class CopySeries implements LogUpload {
+final class CopySeries {
     private static final Duration MAX_AGE = Duration.ofDays(7);
-    /** From this age on, a copy is also replaced if it has outgrown the log. */
+    /** From this age on, a copy is also replaced if the records above it have outgrown the log. */
     private static final Duration MIN_AGE = Duration.ofDays(1);
     private static final Duration SIZE_CHECK_INTERVAL = Duration.ofHours(1);
     /** A copy adds to the load that may have made the previous one fail. */
@@ -29,61 +29,100 @@ final class CopySeries implements LogUpload {
     /** After this time without a failure, the backoff starts again. */
     private static final Duration FAILURE_MEMORY = Duration.ofHours(1);
 
+    private final PartitionBackup own;
     private final LeaderPartition leader;
     private final CopyScheduler scheduler;
-    private final AppendTimes appendTimes = new AppendTimes();
-    private volatile State state = new State(null, null, System.currentTimeMillis());
-    /** The log end offset when the topic was last seen to be compacted. */
-    private volatile long cleanedBelow;
-    private volatile boolean isStopped;
+    /** From this offset on, the upload under the topic's own id has omitted no batch because of the cleaner. */
+    private final AtomicLong originalsFrom = new AtomicLong();
+    private volatile State state = new State(null, null, false);
+    private volatile boolean isCompacted;
     private volatile boolean isReplacingLoss;
+    /** As in {@link Pin}. Only {@link #describe} uses it. */
+    private volatile long lacksCopySinceMs;
 
     // The remaining fields are guarded by this object's lock. The times are in System.nanoTime units.
-    private long dueNanos;
-    private long completedNanos;
-    private long failedNanos;
+    private boolean isStopped;
+    private long retryNanos = System.nanoTime();
+    private long failedNanos = retryNanos;
     private int failures;
+    private long completedNanos = retryNanos;
+    private long sizeCheckNanos = retryNanos + MIN_AGE.toNanos();
+    private long tailBytesAtCompletion;
 
     /**
-     * One report must have all running copies, because the daemon releases a copy that has ended once the log has passed it.
+     * One report must have both copies, because the daemon releases a copy that is no longer reported once the log has passed it.
      *
-     * @param complete the last complete copy while its tail runs, or null
+     * @param complete the last complete copy, or null
      * @param pending the copy in progress, or null
-     * @param lacksCopySinceMs as in {@link Pin}
+     * @param needsCopy whether a new copy is needed, whatever the complete one covers
      */
-    private record State(LogCopy complete, LogCopy pending, long lacksCopySinceMs) {
+    private record State(LogCopy complete, LogCopy pending, boolean needsCopy) {
         Stream<LogCopy> copies() {
             return Stream.of(complete, pending).filter(Objects::nonNull);
         }
 
-        long lackingSince() {
-            return lacksCopySinceMs > 0 ? lacksCopySinceMs : System.currentTimeMillis();
+        long copiedEnd() {
+            return complete == null ? 0 : complete.end();
         }
     }
 
-    CopySeries(LeaderPartition leader, CopyScheduler scheduler, long nowNanos) {
-        this.leader = leader;
+    CopySeries(PartitionBackup own, CopyScheduler scheduler) {
+        this.own = own;
+        this.leader = own.leader();
         this.scheduler = scheduler;
-        dueNanos = nowNanos;
-        failedNanos = nowNanos;
-        markCompacted();
     }
 
-    /** Records that the cleaner may change any batch that the log has now. */
-    void markCompacted() {
-        cleanedBelow = leader.logEndOffset();
+    /** Requires a first copy, for an upload that starts at an offset. Even an empty copy releases those of the earlier leaders. */
+    synchronized void startAt(long offset) {
+        copyBelow(offset);
+        state = new State(null, null, true);
     }
 
-    /** Takes the steps that are possible now. Returns whether a copy is uploading its backlog, so that the next call should follow soon. */
-    synchronized boolean advance(long nowNanos) {
+    /** Records that only a copy can have the offsets below the given one. It does not block. */
+    void copyBelow(long offset) {
+        originalsFrom.accumulateAndGet(offset, Math::max);
+    }
+
+    /** Records whether the topic's cleanup.policy includes compact. */
+    void setCompacted(boolean isCompactedNow) {
+        isCompacted = isCompactedNow;
+    }
+
+    /** Whether the backup lacks a part of the log until another copy is complete. */
+    boolean lacksCopy() {
+        return lacksCopy(state);
+    }
+
+    private boolean lacksCopy(State current) {
+        long from = originalsFrom.get();
+        return current.needsCopy() || (from > current.copiedEnd() && from > leader.logStartOffset());
+    }
+
+    /** Whether a copy is in progress or due. */
+    boolean isBusy() {
+        State current = state;
+        return current.pending() != null || lacksCopy(current);
+    }
+
+    /** Whether the partition has or needs a copy. */
+    boolean isInUse() {
+        return isBusy() || state.complete() != null;
+    }
+
+    /** Takes the steps that are possible now. Returns whether a copy is uploading, so that the next call should follow soon. */
+    boolean advance(long nowNanos) {
+        return (isCompacted || isInUse()) && advanceCopies(nowNanos);
+    }
+
+    private synchronized boolean advanceCopies(long nowNanos) {
         if (isStopped) {
             return false;
         }
-        if (state.complete() != null) {
-            state.complete().failure().ifPresent(reason -> abandon(state.complete(), reason, nowNanos));
+        if (!isCompacted && state.complete() != null && state.complete().hasLeftTheLog()) {
+            state = new State(null, state.pending(), state.needsCopy());
         }
-        if (state.pending() == null && isCopyDue(nowNanos)) {
-            state = new State(state.complete(), scheduler.newCopy(leader), state.lacksCopySinceMs());
+        if (state.pending() == null && nowNanos - retryNanos >= 0 && (lacksCopy() || isRenewalDue(nowNanos))) {
+            state = new State(state.complete(), scheduler.newCopy(leader), state.needsCopy());
         }
         LogCopy pending = state.pending();
         if (pending == null) {
@@ -94,147 +133,108 @@ final class CopySeries implements LogUpload {
         } catch (NotLeaderOrFollowerException e) {
             return false; // The registry's next refresh stops this series.
         } catch (IOException | RuntimeException e) {
-            abandon(pending, "its log cannot be read: " + e, nowNanos);
+            abandonPending("its log cannot be read: " + e, nowNanos);
         }
         return state.pending() != null && pending.hasBegun();
     }
 
-    private boolean isCopyDue(long nowNanos) {
-        if (nowNanos - dueNanos < 0) {
+    private boolean isRenewalDue(long nowNanos) {
+        if (!isCompacted || nowNanos - sizeCheckNanos < 0) {
             return false;
         }
-        if (state.lacksCopySinceMs() > 0 || nowNanos - completedNanos >= MAX_AGE.toNanos()) {
+        if (nowNanos - completedNanos >= MAX_AGE.toNanos() || own.tailBytes() - tailBytesAtCompletion > leader.sizeInBytes()) {
             return true;
         }
-        dueNanos = nowNanos + SIZE_CHECK_INTERVAL.toNanos();
-        return state.complete().hasOutgrownLog();
+        sizeCheckNanos = nowNanos + SIZE_CHECK_INTERVAL.toNanos();
+        return false;
     }
 
     private void advancePending(LogCopy pending, long nowNanos) throws IOException {
         if (!pending.hasBegun()) {
-            scheduler.beginIfPinned(pending);
+            scheduler.beginIfPinned(pending, originalsFrom.get());
         }
-        if (pending.hasBegun()) {
-            pending.advance();
+        if (!pending.hasBegun()) {
+            return;
         }
-        pending.failure().ifPresent(reason -> abandon(pending, reason, nowNanos));
-        if (pending.failure().isEmpty() && pending.isComplete()) {
-            if (state.complete() != null) {
-                state.complete().stop();
-            }
-            state = new State(pending, null, 0);
+        long originalsEnd = own.originalsEnd(); // It is read first, because a cursor calls copyBelow before it passes a cleaned batch.
+        if (originalsFrom.get() > pending.end()) {
+            abandonPending("Kafka's cleaner has overtaken the upload of the records above it", nowNanos);
+            return;
+        }
+        pending.advance(originalsEnd);
+        pending.failure().ifPresent(reason -> abandonPending(reason, nowNanos));
+        if (pending.isComplete()) {
+            state = new State(pending, null, false);
             isReplacingLoss = false;
             completedNanos = nowNanos;
-            dueNanos = nowNanos + MIN_AGE.toNanos();
+            sizeCheckNanos = nowNanos + MIN_AGE.toNanos();
+            tailBytesAtCompletion = own.tailBytes();
         }
     }
 
-    private void abandon(LogCopy copy, String reason, long nowNanos) {
-        copy.stop();
-        state = copy.equals(state.complete())
-                ? new State(null, state.pending(), state.lackingSince())
-                : new State(state.complete(), null, state.lacksCopySinceMs());
+    private void abandonPending(String reason, long nowNanos) {
+        state.pending().stop();
+        state = new State(state.complete(), null, state.needsCopy());
         failures = nowNanos - failedNanos > FAILURE_MEMORY.toNanos() ? 1 : failures + 1;
         failedNanos = nowNanos;
-        dueNanos = nowNanos + BACKOFF.delay(failures).toNanos();
+        retryNanos = nowNanos + BACKOFF.delay(failures).toNanos();
         scheduler.logAbandoned(leader, reason);
     }
 
-    /** A copy is never continued or filled, so a new one replaces the damaged one. */
-    @Override
-    public synchronized void reupload(long from, long to) {
-        state = new State(state.complete(), state.pending(), state.lackingSince());
-        isReplacingLoss = true;
-        dueNanos = System.nanoTime();
+    /** Returns the id of the complete copy, or null if there is none. */
+    Uuid completeId() {
+        LogCopy complete = state.complete();
+        return complete == null ? null : complete.id().topicId();
     }
 
-    @Override
-    public boolean isReuploading() {
+    /** Replaces the complete copy, of which the buckets have lost a part. They may have lost a part of the pending copy too. */
+    synchronized void replaceLoss() {
+        state.copies().forEach(LogCopy::stop);
+        state = new State(state.complete(), null, true);
+        isReplacingLoss = true;
+        retryNanos = System.nanoTime();
+    }
+
+    boolean isReplacingLoss() {
         return isReplacingLoss;
     }
 
-    @Override
-    public synchronized void stop() {
+    synchronized void stop() {
         isStopped = true;
         state.copies().forEach(LogCopy::stop);
     }
 
-    @Override
-    public boolean isStopped() {
-        return isStopped;
+    /** Returns the copy in progress, if there is one. */
+    Stream<LogCopy> pending() {
+        return Stream.ofNullable(state.pending());
     }
 
-    @Override
-    public LeaderPartition leader() {
-        return leader;
+    /** Returns the number of offsets that remain to be copied. */
+    long lag() {
+        LogCopy pending = state.pending();
+        if (pending != null && pending.hasBegun()) {
+            return pending.lag();
+        }
+        return lacksCopy() ? Math.max(0, originalsFrom.get() - leader.logStartOffset()) : 0;
     }
 
-    @Override
-    public TopicIdPartition storedAs() {
-        LogCopy complete = state.complete();
-        return complete == null ? leader.id() : complete.id();
-    }
-
-    @Override
-    public List<UploadCursor> cursors() {
-        return state.copies().flatMap(copy -> copy.cursors().stream()).toList();
-    }
-
-    @Override
-    public boolean hasCleanedBatches() {
-        return leader.logStartOffset() < cleanedBelow;
-    }
-
-    @Override
-    public long storedStart() {
-        return leader.logStartOffset();
-    }
-
-    @Override
-    public long storedEnd() {
-        LogCopy complete = state.complete();
-        return Math.max(storedStart(), complete == null ? 0 : complete.storedEnd());
-    }
-
-    @Override
-    public long lag() {
-        return state.copies().findFirst().map(LogCopy::lag).orElseGet(() -> leader.logEndOffset() - leader.logStartOffset());
-    }
-
-    @Override
-    public Duration sampleTailLag(long nowNanos) {
-        long logEnd = leader.logEndOffset();
+    /** Adds the state of the copies to the topic's own pin, which has the uploaded range. Returns the pins of the copies. */
+    List<Pin> describe(Pin.Builder pin) {
         State current = state;
-        LogCopy followed = current.complete() != null ? current.complete() : current.pending();
-        long firstMissing = followed != null && followed.hasBegun() ? Math.max(storedStart(), followed.storedEnd()) : logEnd;
-        return appendTimes.sampleLag(nowNanos, firstMissing, logEnd);
-    }
-
-    @Override
-    public boolean isRestorable() {
-        return state.lacksCopySinceMs() == 0;
-    }
-
-    @Override
-    public boolean isCaughtUp() {
-        State current = state;
-        return current.lacksCopySinceMs() == 0 && current.pending() == null && storedEnd() >= leader.logEndOffset();
-    }
-
-    @Override
-    public long caughtUpAt() {
-        return storedEnd();
-    }
-
-    @Override
-    public List<Pin> describe(Pin.Builder pin) {
-        State current = state;
-        pin.setBackedUp(false).setLacksCopySinceMs(current.lacksCopySinceMs());
-        return current.copies().map(copy -> copy.pin(pin)).toList();
-    }
-
-    @Override
-    public String toString() {
-        return leader.toString();
+        if (!lacksCopy(current)) {
+            lacksCopySinceMs = 0;
+        } else if (lacksCopySinceMs == 0) {
+            lacksCopySinceMs = pin.getReportedAtMs();
+        }
+        List<Pin> copies = current.copies().map(copy -> copy.pin(pin)).toList();
+        if (pin.hasLacksCopySinceMs() || lacksCopySinceMs > 0 || !copies.isEmpty()) {
+            pin.setBackedUp(false).setLacksCopySinceMs(lacksCopySinceMs);
+        }
+        if (current.complete() != null && current.complete().isWhole() && !current.needsCopy()) {
+            pin.setCopiedBelow(current.copiedEnd());
+        }
+        long checkedFrom = Math.max(pin.getUploaded().getStartOffset(), Math.max(originalsFrom.get(), current.copiedEnd()));
+        pin.getUploadedBuilder().setStartOffset(Math.min(checkedFrom, pin.getUploaded().getEndOffset()));
+        return copies;
     }
 }

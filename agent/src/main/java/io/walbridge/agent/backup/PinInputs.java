@@ -2,6 +2,9 @@
 package io.walbridge.agent.backup;
 
 import io.walbridge.agent.broker.LeaderPartition;
+import org.apache.kafka.common.Uuid;
+
+import java.util.Objects;
 
 /**
  * Detects whether a partition's pin has changed, from a few values that are much cheaper to read than the pin. It misses the progress of
@@ -9,7 +12,7 @@ import io.walbridge.agent.broker.LeaderPartition;
  */
 final class PinInputs {
     private final LeaderPartition leader;
-    private final LogUpload upload;
+    private final PartitionBackup upload;
     private final Object config;
     /** Such a pin always counts as changed, because its groups are read later than its offsets. */
     private final boolean hasGroups;
@@ -17,13 +20,15 @@ final class PinInputs {
     private long highWatermark;
     private long uploadedEnd;
     private boolean isCaughtUp;
+    /** The id of the complete copy, or null. */
+    private Uuid copy;
 
     /**
      * Reads the values. Read the pin afterwards, so that no change is missed.
      *
      * @param upload is null if the partition's upload is not running
      */
-    PinInputs(LeaderPartition leader, LogUpload upload) {
+    PinInputs(LeaderPartition leader, PartitionBackup upload) {
         this.leader = leader;
         this.upload = upload;
         config = leader.configVersion();
@@ -48,9 +53,11 @@ final class PinInputs {
         isCaughtUp = upload == null || upload.isCaughtUp();
         long newUploadedEnd = upload == null ? 0 : upload.caughtUpAt();
         boolean hasMoved = newLogStart != logStart || newHighWatermark != highWatermark || newUploadedEnd != uploadedEnd;
+        Uuid earlierCopy = copy;
+        copy = upload == null ? null : upload.copies().completeId();
         logStart = newLogStart;
         highWatermark = newHighWatermark;
         uploadedEnd = newUploadedEnd;
-        return hasMoved || hasGroups || !wasCaughtUp || !isCaughtUp;
+        return hasMoved || hasGroups || !wasCaughtUp || !isCaughtUp || !Objects.equals(copy, earlierCopy);
     }
 }

@@ -19,12 +19,12 @@ record UploadStatus(UploadRegistry registry, List<UploadEngine> engines) {
     static final long NOT_UPLOADED = -1;
 
     /** Returns the uploads, except those whose leadership was lost since the last refresh. */
-    Stream<LogUpload> active() {
+    Stream<PartitionBackup> active() {
         return registry.current().stream().filter(upload -> upload.leader().isStillLeader());
     }
 
     /** Returns the active uploads that have something left to do. It is cheap for all others. */
-    private Stream<LogUpload> behind() {
+    private Stream<PartitionBackup> behind() {
         return registry.current().stream().filter(upload -> !upload.isCaughtUp() && upload.leader().isStillLeader());
     }
 
@@ -37,7 +37,7 @@ record UploadStatus(UploadRegistry registry, List<UploadEngine> engines) {
     }
 
     long lagRecords() {
-        return behind().mapToLong(LogUpload::lag).sum();
+        return behind().mapToLong(PartitionBackup::lag).sum();
     }
 
     /** Returns the highest lag of any partition's new records. Each call is also a sample for the later ones. */
@@ -50,18 +50,18 @@ record UploadStatus(UploadRegistry registry, List<UploadEngine> engines) {
     }
 
     Map<String, Long> storedStarts() {
-        return active().collect(Collectors.toMap(UploadStatus::name, LogUpload::storedStart));
+        return active().collect(Collectors.toMap(UploadStatus::name, PartitionBackup::storedStart));
     }
 
     Map<String, Long> storedEnds() {
-        return active().collect(Collectors.toMap(UploadStatus::name, LogUpload::storedEnd));
+        return active().collect(Collectors.toMap(UploadStatus::name, PartitionBackup::storedEnd));
     }
 
     long storedEnd(String topic, int partition) {
         TopicPartition name = new TopicPartition(topic, partition);
         return active()
                 .filter(upload -> upload.leader().id().topicPartition().equals(name))
-                .mapToLong(LogUpload::storedEnd)
+                .mapToLong(PartitionBackup::storedEnd)
                 .findAny()
                 .orElse(NOT_UPLOADED);
     }
@@ -93,7 +93,7 @@ record UploadStatus(UploadRegistry registry, List<UploadEngine> engines) {
         return registry.ineligibleTopics();
     }
 
-    private static String name(LogUpload upload) {
+    private static String name(PartitionBackup upload) {
         return upload.leader().id().topicPartition().toString();
     }
 }

@@ -35,13 +35,13 @@ public interface WatermarkCap {
         }
     };
 
-    /** Whether walbridge.backup.sync.topics selects a topic. Its partitions are synchronous unless they are ineligible. */
+    /** Whether walbridge.backup.sync.topics selects a topic. */
     boolean selects(String topic);
 
     /**
      * Lets the partition's high watermark follow the stored end of an upload, until that upload stops.
      *
-     * @param upload has not begun, starts at or below the high watermark, and never skips records
+     * @param upload has not begun, starts at or below the high watermark, and never skips records that are not committed
      */
     void follow(UploadCursor upload);
 

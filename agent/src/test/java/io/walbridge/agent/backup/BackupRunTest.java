@@ -11,7 +11,6 @@ import io.walbridge.agent.broker.FakeBroker.FakePartition;
 import io.walbridge.agent.upload.PoolConfig;
 import io.walbridge.proto.v1.AgentReport;
 import io.walbridge.proto.v1.RejectedSection;
-import io.walbridge.proto.v1.ReportAgentResponse;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
@@ -44,19 +43,13 @@ class BackupRunTest extends UploadTest {
     @Test
     void reportsTheUploadStatus() {
         FakePartition partition = lead(1).get(0);
-        FakePartition compacted = broker.create("t-compacted", 0);
-        compacted.compact();
-        compacted.lead(1);
         storage.down = true;
         append(partition, random, 3);
         start();
-        manager.follow(ReportAgentResponse.getDefaultInstance()); // This daemon accepts no copies.
-        await(() -> status.partitions() == 1 && !status.ineligibleTopics().isEmpty());
+        await(() -> status.partitions() == 1);
         AgentReport report = manager.report().build();
         assertEquals(1, report.getPartitions());
         assertEquals(partition.end(), report.getLagRecords());
-        assertEquals("t-compacted", report.getIneligibleTopics(0).getTopic());
-        assertTrue(report.getIneligibleTopics(0).getReason().contains("compacted"));
         assertEquals(List.of(partition.id().topicPartition().toString()), report.getUnrestorableList());
         assertTrue(report.hasRetentionPins());
         storage.down = false;
@@ -304,11 +297,12 @@ class BackupRunTest extends UploadTest {
         compacted.compact();
         compacted.lead(1);
         lead(1);
+        useThirdPartyStorage();
         start();
-        manager.follow(ReportAgentResponse.getDefaultInstance()); // This daemon accepts no copies.
         await(() -> status.partitions() == 1 && !status.ineligibleTopics().isEmpty());
         assertEquals(Set.of("t-compacted"), status.ineligibleTopics().keySet());
         assertTrue(status.ineligibleTopics().get("t-compacted").contains("compacted"));
+        assertEquals("t-compacted", manager.report().getIneligibleTopics(0).getTopic());
         manager.select(new TopicSelection(List.of(Pattern.compile("other"))));
         await(() -> status.partitions() == 0 && status.ineligibleTopics().isEmpty());
     }

@@ -3,7 +3,6 @@ package io.walbridge.agent.backup;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
-import static org.junit.jupiter.api.Assertions.assertNotEquals;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -30,6 +29,7 @@ import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Comparator;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -111,14 +111,15 @@ class CopyTest extends UploadTest {
         }
     }
 
-    /** Returns the stored batches of a copy, which must have no gap and no two versions of an offset. */
+    /** Returns the stored batches of a copy, and the topic's own above it. They must have no gap and no two versions of an offset. */
     private List<byte[]> batchesOf(Pin pin) {
         TreeMap<Long, ByteBuffer> byOffset = new TreeMap<>();
-        stored().forEach((id, batches) -> {
-            if (ProtoMapping.bytes(id.topicId()).equals(pin.getTopicId())) {
-                batches.forEach(batch -> assertNull(byOffset.put(batch.getLong(0), batch), "an offset is stored with different bytes"));
+        stored().forEach((id, batches) -> batches.forEach(batch -> {
+            boolean isAbove = id.equals(partition.id()) && batch.getLong(0) >= pin.getUploaded().getEndOffset();
+            if (isAbove || ProtoMapping.bytes(id.topicId()).equals(pin.getTopicId())) {
+                assertNull(byOffset.put(batch.getLong(0), batch), "an offset is stored with different bytes");
             }
-        });
+        }));
         long next = pin.getLogStartOffset();
         List<byte[]> batches = new ArrayList<>();
         for (ByteBuffer batch : byOffset.values()) {
@@ -129,6 +130,14 @@ class CopyTest extends UploadTest {
             batches.add(ByteString.copyFrom(batch.duplicate()).toByteArray());
         }
         return batches;
+    }
+
+    /** Returns the words under the topic's own id, in the order of their offsets. */
+    private String ownWords() {
+        return stored().getOrDefault(partition.id(), Set.of()).stream()
+                .sorted(Comparator.comparingLong(batch -> batch.getLong(0)))
+                .map(batch -> wordOf(ByteString.copyFrom(batch.duplicate()).toByteArray()))
+                .collect(Collectors.joining(" "));
     }
 
     private List<Pin> pins(Predicate<Pin> filter) {
@@ -144,7 +153,7 @@ class CopyTest extends UploadTest {
     }
 
     private static ReportAgentResponse.Builder response() {
-        return ReportAgentResponse.newBuilder().setAcceptsCopies(true);
+        return ReportAgentResponse.newBuilder();
     }
 
     /** Waits beside a daemon that stores each pin at once. */
@@ -171,7 +180,7 @@ class CopyTest extends UploadTest {
     @ParameterizedTest
     @ValueSource(ints = {1, 2, 3, 4, 5, 6, 7, 8, 9, 10})
     void theCleanerMayRunAtAnyPointOfTheBacklog(int step) {
-        write("a=1 b=1 c=1@ | d=1 e=1 | a= abort | b=2 f=1@ commit | e= g=1");
+        write("a=1 b=1 c=1@ | d=1 e=1 | a= abort | b=2 f=1@ commit | e= g=1 |");
         AtomicInteger steps = new AtomicInteger();
         partition.aroundOpen = () -> {
             if (steps.incrementAndGet() == step) {
@@ -201,7 +210,7 @@ class CopyTest extends UploadTest {
 
     @Test
     void aRetryReadsTheSameFile() {
-        write("a=1 b=1 a=2 b= c=1 | d=1");
+        write("a=1 b=1 a=2 b= c=1 | d=1 |");
         partition.aroundOpen = () -> storage.failures = partition.openedFiles.size() == 2 ? 100 : 0;
         start();
         awaitWithDaemon(() -> storage.stored.stream().anyMatch(section -> section.metadata().startOffset() == 0));
@@ -213,28 +222,33 @@ class CopyTest extends UploadTest {
     }
 
     @Test
-    void uploadsNothingBeforeThePinIsStored() throws InterruptedException {
-        write("a=1");
+    void onlyTheCopyWaitsForItsPin() throws InterruptedException {
+        write("a=1 | b=1");
         start();
         manager.follow(response().build());
         await(() -> !copies().isEmpty());
         manager.follow(response().build());
-        write("b=1");
+        write("c=1");
+        await(() -> ownWords().equals("b=1 c=1"));
         Thread.sleep(200);
-        assertTrue(storage.stored.isEmpty());
+        assertEquals(Set.of(partition.id()), stored().keySet());
         assertEquals(List.of("t-0"), unrestorable());
         Pin own = ownPin();
         assertTrue(own.getSelected() && !own.getBackedUp() && own.getLacksCopySinceMs() > 0);
+        assertEquals(0, own.getCopiedBelow());
 
         Pin copy = awaitComplete();
         assertEquals(own.getTopicId(), copy.getCopy().getSourceTopicId());
         assertEquals(0x8c0b, copy.getTopicId().asReadOnlyByteBuffer().getChar(6));
         assertTrue(ownPin().hasLacksCopySinceMs() && ownPin().getLacksCopySinceMs() == 0);
+        assertEquals(List.of(1L, 1L, 1L), List.of(copy.getUploaded().getEndOffset(), ownPin().getCopiedBelow(), ownPin().getUploaded().getStartOffset()));
+        write("d=1");
         assertHasTheTable(copy);
+        assertEquals(List.of(copy), copies()); // A complete copy's pin keeps its high watermark and its time.
     }
 
     @Test
-    void isNotCompleteWithoutItsTail() throws InterruptedException {
+    void isNotCompleteWithoutTheRecordsAboveIt() throws InterruptedException {
         write("a=1 b=1 |");
         Semaphore tail = new Semaphore(0);
         partition.beforeRead = tail::acquireUninterruptibly;
@@ -269,7 +283,7 @@ class CopyTest extends UploadTest {
 
     @ParameterizedTest
     @ValueSource(strings = {"a gap", "a gap up to the log end", "a delete horizon"})
-    void aTailThatTheCleanerHasOvertakenEndsTheCopy(String change) {
+    void aTailThatTheCleanerHasOvertakenNeedsANewCopy(String change) {
         write("a=1 b=1");
         start();
         Pin first = awaitComplete();
@@ -281,13 +295,45 @@ class CopyTest extends UploadTest {
                 clean();
             }
         }
-        await(() -> copies().stream().limit(1).noneMatch(copy -> copy.getTopicId().equals(first.getTopicId())));
-        assertTrue(ownPin().getLacksCopySinceMs() > 0);
-        assertTrue(batchesOf(first).size() <= 3 && table(batchesOf(first)).contains("a=1"));
+        await(() -> ownPin().getLacksCopySinceMs() > 0);
+        assertEquals(List.of("t-0"), unrestorable());
+        write("e=1");
+        await(() -> ownWords().endsWith("e=1"));
+        assertEquals(change.equals("a gap") ? "a=1 b=1 c=1 e=1" : "a=1 b=1 e=1", ownWords());
 
         Pin second = awaitComplete(first);
         assertEquals(List.of(), second.getSkippedList());
+        assertEquals(List.of(), ownPin().getSkippedList());
         assertHasTheTable(second);
+    }
+
+    @Test
+    void aCopyThatTheOwnSectionsNoLongerContinueIsAbandoned() {
+        write("a=1 b=1 |");
+        partition.aroundOpen = () -> {
+            partition.aroundOpen = () -> {};
+            synchronized (partition) { // The tail cannot read meanwhile.
+                write("c=1 c=2 a= d=1 |");
+                partition.clean(batch -> batch.baseOffset() == 2 || batch.baseOffset() == 4 ? null : batch);
+            }
+            await(() -> status.registry().current().get(0).originalsEnd() == partition.end());
+        };
+        start();
+        Pin copy = awaitComplete();
+        assertEquals(2, copy.getCopy().getNumber());
+        assertHasTheTable(copy);
+    }
+
+    @Test
+    void aNewReplicaInventsNoLeaderEpoch() {
+        write("a=1");
+        partition.lead(3);
+        write("a=2 |");
+        clean();
+        partition.forgetEpochsBefore(3);
+        start();
+        assertHasTheTable(awaitComplete());
+        assertEquals(Map.of(0, 0L, 3, 1L), storage.stored.peek().metadata().segmentLeaderEpochs());
     }
 
     @Test
@@ -325,6 +371,7 @@ class CopyTest extends UploadTest {
         partition.batches().get(2).bytes()[damagedByte] ^= 0x10; // Its base offset, its length, or its last offset delta.
         start();
         Pin copy = awaitComplete();
+        assertEquals(0, ownPin().getCopiedBelow());
         assertEquals(List.of(SkippedRange.newBuilder().setFirstOffset(2).setLastOffset(3).setCause(SkipCause.SKIP_CAUSE_CORRUPT).build()),
                 copy.getSkippedList());
         assertTrue(storage.stored.stream().map(FakeStorage.Stored::metadata).noneMatch(s -> s.startOffset() <= 3 && s.endOffset() >= 2));
@@ -356,12 +403,13 @@ class CopyTest extends UploadTest {
 
     @Test
     void replacesACopyThatTheBucketsHaveLost() {
-        write("a=1 b=1");
+        write("a=1 b=1 |");
         start();
         Pin first = awaitComplete();
         MissingRange range = MissingRange.newBuilder().setTopicId(first.getTopicId()).build();
         manager.follow(response().setReupload(ReuploadRequest.newBuilder().setId(7).addRanges(range)).build());
         assertTrue(manager.report().getReuploadPending());
+        assertEquals(0, ownPin().getCopiedBelow());
         Pin second = awaitComplete(first);
         assertFalse(manager.report().getReuploadPending() || manager.report().getReuploadInterrupted());
         assertHasTheTable(second);
@@ -378,7 +426,7 @@ class CopyTest extends UploadTest {
             await(() -> lagRecords() == 0);
             clean();
         }
-        CopySeries series = (CopySeries) status.registry().current().get(0);
+        CopySeries series = status.registry().current().get(0).copies();
         series.advance(System.nanoTime() + Duration.ofHours(23).toNanos());
         assertEquals(1, copies().size());
         series.advance(System.nanoTime() + Duration.ofHours(25).toNanos());
@@ -387,58 +435,77 @@ class CopyTest extends UploadTest {
         assertEquals(2, copies().size());
 
         write("c=1");
-        assertHasTheTable(first); // Its tail continues until the next copy is complete.
+        assertHasTheTable(first);
         assertEquals(List.of(), unrestorable());
         Pin second = awaitComplete(first);
         await(() -> copies().size() == 1);
         assertHasTheTable(second);
     }
 
-    /** The topic's own sections have a value whose tombstone the cleaner has removed while the topic was compacted. */
     @Test
-    void theTopicsOwnIdNeverGetsACleanedLog() throws InterruptedException {
+    void aChangeToCompactNeedsNoCopy() {
+        partition.stopCompacting();
+        write("a=1 a=2 |");
+        start();
+        awaitUploaded(partition);
+        partition.compact();
+        write("a= |");
+        awaitUploaded(partition);
+        assertTrue(!ownPin().getBackedUp() && ownPin().hasLacksCopySinceMs() && ownPin().getLacksCopySinceMs() == 0);
+        assertEquals("a=1 a=2 a=", ownWords());
+        assertEquals(List.of(), copies());
+    }
+
+    /** The topic's own sections have a value whose tombstone the cleaner has removed while another broker was the leader. */
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void theTopicsOwnIdNeverGetsACleanedLog(boolean isSynchronous) {
+        cap = isSynchronous ? SyncUploadTest.capOf(partition, topic -> true, upload -> {}) : WatermarkCap.NONE;
         partition.stopCompacting();
         write("a=1 b=1");
         start();
         awaitUploaded(partition);
-        Pin copy = null;
-        for (int round = 0; round < 2; round++) {
-            partition.compact();
-            partition.lead(2 * round + 2);
-            awaitWithDaemon(() -> !copies().isEmpty());
-            write("c=" + round + " a= d=" + round + " |");
-            await(() -> !ownPin().getBackedUp());
-            clean();
+        partition.follow(2);
+        write("c=1 a= d=1 |");
+        clean();
+        partition.lead(3);
 
-            partition.stopCompacting();
-            partition.lead(2 * round + 3);
-            copy = copy == null ? awaitComplete() : awaitComplete(copy);
-            assertFalse(ownPin().getBackedUp());
-            assertHasTheTable(copy);
-        }
-        assertTrue(stored().get(partition.id()).stream().noneMatch(batch -> batch.getLong(0) > 2 && batch.getLong(0) < 4));
-        assertTrue(ownPin().getUploaded().getEndOffset() <= 3);
+        Pin copy = awaitComplete();
+        assertFalse(ownPin().getBackedUp());
+        assertHasTheTable(copy);
+        assertEquals("a=1 b=1 c=1", ownWords());
 
         partition.deleteRecords(partition.end());
         write("e=1");
-        manager.select(new BackupConfig(config).selection());
         awaitWithDaemon(() -> ownPin().getBackedUp() && copies().isEmpty() && storedEnd(partition) == partition.end());
         assertLogUploaded(partition);
     }
 
+    /** A new replica has fetched cleaned batches into its active segment, and does not know yet that they are committed. */
     @Test
-    void anOldDaemonGetsNoCopy() {
-        write("a=1");
+    void acksPassCleanedBatchesAndWaitForNoCopy() {
+        cap = SyncUploadTest.capOf(partition, topic -> true, upload -> {});
+        partition.holdsHighWatermark = true;
+        write("a=1 a=2 b=1 a=3");
+        partition.remove(partition.batches().get(1));
         start();
-        Pin first = awaitComplete();
-        manager.follow(ReportAgentResponse.getDefaultInstance());
-        await(() -> status.ineligibleTopics().containsKey("t"));
-        assertEquals(List.of(), copies());
-        assertTrue(ownPin().getSelected() && !ownPin().getBackedUp() && !ownPin().hasLacksCopySinceMs());
-        assertFalse(partition.hasListener());
+        write("c=1");
+        await(() -> partition.leader().highWatermark() == partition.end());
+        assertEquals("a=1 b=1 a=3 c=1", ownWords());
+        assertEquals(List.of("t-0"), unrestorable());
 
-        assertNotEquals(first.getTopicId(), awaitComplete(first).getTopicId());
-        assertEquals(Map.of(), status.ineligibleTopics());
+        assertHasTheTable(awaitComplete());
+    }
+
+    @Test
+    void acksWaitForADamagedBatchOfATable() {
+        cap = SyncUploadTest.capOf(partition, topic -> true, upload -> {});
+        partition.holdsHighWatermark = true;
+        write("a=1 b=1");
+        partition.unreadableFrom = 1;
+        start();
+        await(() -> status.rejectedSections().findAny().isPresent());
+        await(() -> partition.leader().highWatermark() == 1);
     }
 
     @ParameterizedTest
@@ -453,8 +520,9 @@ class CopyTest extends UploadTest {
             if (i % 3 > 0) {
                 other.appendText("a=1");
                 other.appendText("b=1");
+                other.roll();
                 other.holdsHighWatermark = true;
-                other.appendText("c=1"); // The backlog never reads beyond this batch's header.
+                other.appendText("c=1");
             }
             all.add(other);
         }

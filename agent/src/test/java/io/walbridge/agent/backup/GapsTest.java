@@ -133,8 +133,8 @@ class GapsTest extends UploadTest {
         List<Batch> all = partition.batches();
         all.subList(1, 50).forEach(partition::remove);
         all.subList(51, 99).forEach(partition::remove);
+        useThirdPartyStorage(); // The daemon gets a copy instead.
         start();
-        manager.follow(ReportAgentResponse.getDefaultInstance()); // A daemon that accepts copies gets one instead.
         assertSkipsOnly(skipped(all.get(1).baseOffset(), all.get(49).lastOffset(), SKIP_CAUSE_NOT_IN_LOG),
                 skipped(all.get(51).baseOffset(), all.get(98).lastOffset(), SKIP_CAUSE_NOT_IN_LOG));
     }
@@ -172,13 +172,13 @@ class GapsTest extends UploadTest {
         storage.stored.clear();
         storage.down = true;
         ReuploadRequest request = request(lost);
-        manager.follow(ReportAgentResponse.newBuilder().setAcceptsCopies(true).setReupload(request).build());
+        manager.follow(ReportAgentResponse.newBuilder().setReupload(request).build());
         assertEquals(request.getId(), manager.report().getReuploadId());
         assertTrue(manager.report().getReuploadPending());
 
         storage.down = false;
         await(() -> !manager.report().getReuploadPending());
-        manager.follow(ReportAgentResponse.newBuilder().setAcceptsCopies(true).setReupload(request).build()); // The daemon repeats a request until it has seen its id.
+        manager.follow(ReportAgentResponse.newBuilder().setReupload(request).build()); // The daemon repeats a request until it has seen its id.
         assertEquals(0, lagRecords());
         assertEquals(request.getId(), manager.report().getReuploadId());
         assertEquals(bytesOf(lost), stored().get(partition.id()));
@@ -193,7 +193,7 @@ class GapsTest extends UploadTest {
         partition.tier(all.get(15).baseOffset());
         partition.deleteTieredLocally();
         storage.stored.clear();
-        manager.follow(ReportAgentResponse.newBuilder().setAcceptsCopies(true).setReupload(request(all)).build());
+        manager.follow(ReportAgentResponse.newBuilder().setReupload(request(all)).build());
         await(() -> !manager.report().getReuploadPending());
         assertEquals(bytesOf(all.subList(15, 20)), stored().get(partition.id()));
     }
@@ -203,7 +203,7 @@ class GapsTest extends UploadTest {
     void anInterruptedRequestIsNotReportedAsFinished() {
         uploadBatches(3);
         storage.down = true;
-        manager.follow(ReportAgentResponse.newBuilder().setAcceptsCopies(true).setReupload(request(partition.batches())).build());
+        manager.follow(ReportAgentResponse.newBuilder().setReupload(request(partition.batches())).build());
         partition.lead(2);
         await(() -> uploadedPartitions() == 1 && !manager.report().getReuploadPending());
         assertTrue(manager.report().getReuploadInterrupted());
@@ -216,7 +216,7 @@ class GapsTest extends UploadTest {
         partition.follow(2);
         await(() -> uploadedPartitions() == 0);
         ReuploadRequest request = request(partition.batches());
-        manager.follow(ReportAgentResponse.newBuilder().setAcceptsCopies(true).setReupload(request).build());
+        manager.follow(ReportAgentResponse.newBuilder().setReupload(request).build());
         assertEquals(request.getId(), manager.report().getReuploadId());
     }
 

@@ -25,7 +25,7 @@ import java.util.stream.IntStream;
 
 /** A restore learns from the pins whether a log is complete. */
 class PinReporterTest extends UploadTest {
-    static final PinReporter.Backup ALL_TOPICS = new PinReporter.Backup(topic -> true, topic -> false, Map.of(), null, true);
+    static final PinReporter.Backup ALL_TOPICS = new PinReporter.Backup(topic -> true, topic -> false, Map.of(), null);
 
     @Test
     void theFirstPartitionOfASelectedTopicHasItsSettings() {
@@ -283,7 +283,7 @@ class PinReporterTest extends UploadTest {
         start();
         await(() -> status.partitions() == 1);
         PinReporter reporter = new PinReporter();
-        var backup = new PinReporter.Backup(topic -> true, topic -> false, status.registry().byLeader(), null, true);
+        var backup = new PinReporter.Backup(topic -> true, topic -> false, status.registry().byLeader(), null);
         assertEquals(0, next(reporter, backup).getRetentionPins().getPartitions(0).getUploaded().getEndOffset());
         storage.down = false;
         awaitUploaded(partition);
@@ -301,7 +301,7 @@ class PinReporterTest extends UploadTest {
     }
 
     private List<String> backedUpTopics() {
-        return pins().stream().filter(Pin::getBackedUp).map(Pin::getTopic).toList();
+        return pins().stream().filter(pin -> pin.getBackedUp() && !pin.hasCopy()).map(Pin::getTopic).toList();
     }
 
     private List<Pin> pins() {

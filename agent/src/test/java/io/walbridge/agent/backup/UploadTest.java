@@ -12,6 +12,7 @@ import io.walbridge.agent.broker.FakeBroker.FakePartition;
 import io.walbridge.agent.broker.RecordBatches;
 import io.walbridge.agent.upload.FakeStorage;
 import io.walbridge.agent.upload.FakeStorage.Stored;
+import io.walbridge.agent.upload.StorageConfig;
 import io.walbridge.agent.upload.UploadMetrics;
 import org.apache.kafka.common.TopicIdPartition;
 import org.junit.jupiter.api.AfterEach;
@@ -58,6 +59,10 @@ public abstract class UploadTest {
         if (manager != null) {
             manager.close(Duration.ZERO, TIMEOUT);
         }
+    }
+
+    void useThirdPartyStorage() {
+        config.put(StorageConfig.CLASS_NAME, FakeStorage.class.getName());
     }
 
     void restart() throws InterruptedException {

@@ -268,6 +268,11 @@ public final class FakeBroker implements Broker {
             compacted = false;
         }
 
+        /** A replica that has fetched a cleaned log lacks the epochs without a surviving batch. */
+        public synchronized void forgetEpochsBefore(int epoch) {
+            epochHistory.headMap(epoch).clear();
+        }
+
         public synchronized void roll() {
             segmentBases.add(end());
         }
@@ -496,6 +501,13 @@ public final class FakeBroker implements Broker {
             SegmentFile file = partition.open(offset);
             partition.aroundOpen.run();
             return Optional.of(file);
+        }
+
+        @Override
+        public long startOfSegment(long offset) {
+            synchronized (partition) {
+                return Math.max(partition.segmentBases.floor(offset), localLogStartOffset());
+            }
         }
 
         @Override
