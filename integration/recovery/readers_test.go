@@ -19,12 +19,6 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
-// withShareGroups lets a single broker coordinate share groups.
-var withShareGroups = kafka.Config{Properties: map[string]string{
-	"share.coordinator.state.topic.replication.factor": "1", "share.coordinator.state.topic.min.isr": "1",
-	"share.coordinator.state.topic.num.partitions": "1",
-}}
-
 func offsetIn(topic string, offset int64, metadata string) kadm.Offsets {
 	return kadm.Offsets{topic: {0: {Topic: topic, At: offset, LeaderEpoch: -1, Metadata: metadata}}}
 }
@@ -38,8 +32,9 @@ func commitOffsets(t *testing.T, c *fixture.Cluster, group string, offsets kadm.
 func TestNoGroupSkipsARecord(t *testing.T) {
 	const streamsMetadata = "AgAAAaL0kdXG"
 	ctx := t.Context()
-	old := fixture.Start(t, testbed.Config{Zones: 2, Upload: "in,out,jobs", Kafka: withShareGroups})
-	c := fixture.Start(t, testbed.Config{Zones: 1, Stock: true, Kafka: withShareGroups})
+	sharing := kafka.Config{Properties: withShareGroups(map[string]string{})}
+	old := fixture.Start(t, testbed.Config{Zones: 2, Upload: "in,out,jobs", Kafka: sharing})
+	c := fixture.Start(t, testbed.Config{Zones: 1, Stock: true, Kafka: sharing})
 	zone := old.Zones[1]
 	require.NoError(t, old.CreateTopicOn(ctx, "__consumer_offsets", map[string]string{"cleanup.policy": "compact"}, []int32{2}))
 	createTopic(t, old, "out", 1)
