@@ -24,7 +24,6 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/process"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
-	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 )
 
 const (
