@@ -36,7 +36,6 @@ func (l *life) undergoEvent(ctx context.Context) error {
 		return err
 	}
 	isSelected := !l.topic.IsDeselected
-
 	events := slices.DeleteFunc([]event{
 		{2, true, func(context.Context) error { return nil }},
 		{5, true, l.elect},
