@@ -1,11 +1,7 @@
 package catalog
 
 import (
-	"cmp"
 	"fmt"
-	"slices"
-
-	"google.golang.org/protobuf/proto"
 
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/backup/catalog/storedlog"
@@ -25,46 +21,6 @@ func checkCommittedOffsets(committed *framev1.CommittedOffsets) error {
 		}
 	}
 	return nil
-}
-
-// maxDeletedGroupsBytes limits the groups of deleted topics in a broker's pins, which a tenant could otherwise fill.
-const maxDeletedGroupsBytes = 4 << 20
-
-// keepDeletedGroups adds to a broker's new pins the groups of deleted topics that only the stored pins still have, because Kafka drops a
-// topic's offsets together with the topic. The topics with the fewest bytes come first. It replaces the pins that it changes.
-func (p *Pins) keepDeletedGroups(pins map[partitionKey]*framev1.Pin, isRecentlyDeleted func(TopicID) bool) {
-	type kept struct {
-		into  *framev1.CommittedOffsets
-		topic *framev1.TopicOffsets
-		bytes int
-	}
-	var all []kept
-	for key, pin := range pins {
-		if pin.GetCommittedOffsets() == nil {
-			continue
-		}
-		pin = proto.CloneOf(pin)
-		pins[key] = pin
-		isReported := map[TopicID]bool{}
-		for _, topic := range pin.GetCommittedOffsets().GetTopics() {
-			isReported[TopicID(topic.GetTopicId())] = true
-		}
-		for _, topic := range p.latest[key].GetCommittedOffsets().GetTopics() {
-			if id := TopicID(topic.GetTopicId()); !isReported[id] && isRecentlyDeleted(id) {
-				all = append(all, kept{into: pin.GetCommittedOffsets(), topic: topic, bytes: proto.Size(topic)})
-			}
-		}
-	}
-	slices.SortFunc(all, func(a, b kept) int { return cmp.Compare(a.bytes, b.bytes) })
-	total := 0
-	for _, k := range all {
-		total += k.bytes
-		if total > maxDeletedGroupsBytes {
-			omitted := k.topic.GetOmittedGroups() + int32(len(k.topic.GetGroups()))
-			k.topic = &framev1.TopicOffsets{TopicId: k.topic.GetTopicId(), OmittedGroups: omitted}
-		}
-		k.into.Topics = append(k.into.Topics, k.topic)
-	}
 }
 
 // Continuation returns the offset at which a consumer continues in this log, given its committed offset and leader epoch. As in a

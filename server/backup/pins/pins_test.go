@@ -119,14 +119,3 @@ func TestACopyMayBeginOnlyOnceItsPinIsStored(t *testing.T) {
 	require.NoError(t, err)
 	require.Zero(t, k.Copies(), "the broker no longer leads the partition")
 }
-
-func TestANewGroupIsStoredAtOnce(t *testing.T) {
-	withGroups := func(groups ...*framev1.GroupOffsets) map[pinState]bool {
-		report := leaderOf(1)
-		report.Partitions[0].CommittedOffsets = &framev1.CommittedOffsets{Topics: []*framev1.TopicOffsets{{Groups: groups}}}
-		return stateOf(report)
-	}
-	first := withGroups(&framev1.GroupOffsets{Group: "billing", Offsets: []int64{1}})
-	require.NotEqual(t, withGroups(), first)
-	require.Equal(t, first, withGroups(&framev1.GroupOffsets{Group: "billing", Offsets: []int64{2}}))
-}

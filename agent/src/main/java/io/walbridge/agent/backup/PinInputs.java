@@ -14,8 +14,6 @@ final class PinInputs {
     private final LeaderPartition leader;
     private final PartitionBackup upload;
     private final Object config;
-    /** Such a pin always counts as changed, because its groups are read later than its offsets. */
-    private final boolean hasGroups;
     private long logStart;
     private long highWatermark;
     private long uploadedEnd;
@@ -32,7 +30,6 @@ final class PinInputs {
         this.leader = leader;
         this.upload = upload;
         config = leader.configVersion();
-        hasGroups = leader.id().topic().equals(GroupReader.OFFSETS_TOPIC);
         update();
     }
 
@@ -58,6 +55,6 @@ final class PinInputs {
         logStart = newLogStart;
         highWatermark = newHighWatermark;
         uploadedEnd = newUploadedEnd;
-        return hasMoved || hasGroups || !wasCaughtUp || !isCaughtUp || !Objects.equals(copy, earlierCopy);
+        return hasMoved || !wasCaughtUp || !isCaughtUp || !Objects.equals(copy, earlierCopy);
     }
 }

@@ -3,6 +3,7 @@ package io.walbridge.agent.backup;
 
 import io.walbridge.agent.broker.Broker;
 import io.walbridge.agent.broker.LeaderPartition;
+import io.walbridge.agent.groups.GroupCoordinator;
 import io.walbridge.proto.frame.v1.TopicSettings;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.TopicConfig;
@@ -35,7 +36,7 @@ final class StoredSettings {
      */
     static Map<Uuid, TopicSettings> read(Broker broker, List<LeaderPartition> leaders, Predicate<String> isSelected,
             Predicate<String> isSynchronous) {
-        Uuid offsetsTopic = broker.topicId(GroupReader.OFFSETS_TOPIC);
+        Uuid offsetsTopic = broker.topicId(GroupCoordinator.OFFSETS_TOPIC);
         int offsetsPartitions = offsetsTopic == null ? 0 : broker.partitionCount(offsetsTopic);
         Map<Uuid, TopicSettings> settings = new HashMap<>();
         Map<Uuid, Integer> bytes = new HashMap<>();

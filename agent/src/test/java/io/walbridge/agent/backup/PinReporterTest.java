@@ -8,6 +8,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.broker.FakeBroker.FakePartition;
 import io.walbridge.agent.upload.StorageConfig;
+import io.walbridge.agent.groups.GroupCoordinator;
 import io.walbridge.proto.frame.v1.EpochStart;
 import io.walbridge.proto.frame.v1.Pin;
 import io.walbridge.proto.frame.v1.TopicSettings;
@@ -25,7 +26,7 @@ import java.util.stream.IntStream;
 
 /** A restore learns from the pins whether a log is complete. */
 class PinReporterTest extends UploadTest {
-    static final PinReporter.Backup ALL_TOPICS = new PinReporter.Backup(topic -> true, topic -> false, Map.of(), null);
+    static final PinReporter.Backup ALL_TOPICS = new PinReporter.Backup(topic -> true, topic -> false, Map.of());
 
     @Test
     void theFirstPartitionOfASelectedTopicHasItsSettings() {
@@ -33,7 +34,7 @@ class PinReporterTest extends UploadTest {
         broker.create("t", 0).lead(1);
         broker.create("t", 1).lead(1);
         broker.create("other", 0).lead(1);
-        broker.create(GroupReader.OFFSETS_TOPIC, 49);
+        broker.create(GroupCoordinator.OFFSETS_TOPIC, 49);
         start();
         TopicSettings expected = TopicSettings.newBuilder().setReplicationFactor(3).putOverrides("retention.ms", "5").addOmittedKeys("long")
                 .putDefaults("cleanup.policy", "default cleanup.policy").putDefaults("retention.bytes", "default retention.bytes")
@@ -69,19 +70,6 @@ class PinReporterTest extends UploadTest {
         assertEquals(1_501, report.getPartitionsCount());
         assertTrue(report.getSerializedSize() < 9 << 19);
         assertTrue(report.getPartitions(1_500).hasSettings());
-    }
-
-    @Test
-    void aCoordinatorHasNoPinUntilItsGroupsAreRead() {
-        FakePartition offsets = broker.create(GroupReader.OFFSETS_TOPIC, 0);
-        offsets.holdsHighWatermark = true;
-        offsets.follow(0);
-        append(offsets, random, 2);
-        offsets.lead(1);
-        start();
-        assertEquals(List.of(), pins());
-        offsets.acknowledge(offsets.end());
-        await(() -> pins().stream().anyMatch(Pin::hasCommittedOffsets));
     }
 
     @Test
@@ -283,7 +271,7 @@ class PinReporterTest extends UploadTest {
         start();
         await(() -> status.partitions() == 1);
         PinReporter reporter = new PinReporter();
-        var backup = new PinReporter.Backup(topic -> true, topic -> false, status.registry().byLeader(), null);
+        var backup = new PinReporter.Backup(topic -> true, topic -> false, status.registry().byLeader());
         assertEquals(0, next(reporter, backup).getRetentionPins().getPartitions(0).getUploaded().getEndOffset());
         storage.down = false;
         awaitUploaded(partition);

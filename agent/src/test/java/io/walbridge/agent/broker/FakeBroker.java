@@ -28,9 +28,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReference;
-import java.util.function.Consumer;
 import java.util.function.LongUnaryOperator;
-import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 import java.util.stream.Collectors;
 
@@ -46,8 +44,6 @@ public final class FakeBroker implements Broker {
     public volatile boolean replaced;
     public final Map<String, Map<String, String>> overrides = new ConcurrentHashMap<>();
     public final Map<String, String> topicDefaults = new ConcurrentHashMap<>();
-    /** The records of __consumer_offsets, by the last offset of their batch. */
-    public final Map<Long, Supplier<LogRecord>> contents = new ConcurrentHashMap<>();
     public volatile Runnable beforeLeadershipVersion = () -> {};
 
     public FakePartition create(String topic, int partition) {
@@ -149,22 +145,6 @@ public final class FakeBroker implements Broker {
     @Override
     public int replicationFactor(String topic) {
         return 3;
-    }
-
-    /** Each batch has one record, which the test has put into {@link #contents}. */
-    @Override
-    public long forEachRecord(ByteBuffer batches, long endOffset, Consumer<LogRecord> action) {
-        long nextOffset = -1;
-        for (ByteBuffer batch = RecordBatches.first(batches); batch != null; batch = RecordBatches.first(batches)) {
-            batches.position(batches.position() + batch.remaining());
-            long lastOffset = RecordBatches.header(batch).lastOffset();
-            if (lastOffset >= endOffset) {
-                return endOffset;
-            }
-            Optional.ofNullable(contents.get(lastOffset)).map(Supplier::get).ifPresent(action);
-            nextOffset = lastOffset + 1;
-        }
-        return nextOffset;
     }
 
     @Override
