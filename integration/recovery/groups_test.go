@@ -57,13 +57,12 @@ func TestGroupsAreRead(t *testing.T) {
 			zone := c.Zones[0]
 			require.NoError(t, c.CreateTopic(ctx, name, 1, nil))
 			require.NoError(t, c.CreateTopic(ctx, "unselected", 1, nil))
-			produceValues(t, newClient(t, c), name, numbered("early-", 3, 0))
+			produceValues(t, newClient(t, c), name, numbered("record-", 10, 0))
 			want := map[string]string{"plain": "[2] [note]", "denied": "[2] [note]", "committed": "[6] []", "aborted": "[2] [note]", "open": "[2] [note]"}
 			if hasShareGroups {
-				createShareGroup(t, c, "workers", name)
+				createShareGroup(t, c, "workers", name, 3)
 				want["workers"] = "share [3] []"
 			}
-			produceValues(t, newClient(t, c), name, numbered("record-", 7, 0))
 			commitInEveryWay(t, c, name)
 			awaitGroups(t, c, name, time.Time{}, want)
 			awaitExport(t, c, zone, name)
@@ -85,6 +84,11 @@ func TestGroupsAreRead(t *testing.T) {
 			require.NoError(t, err, "%s", out)
 			for group, want := range map[string]int64{"plain": 2, "denied": 2, "committed": 6, "aborted": 2, "open": 2} {
 				require.Equal(t, want, committedOffset(t, target, group, name), group)
+			}
+			if hasShareGroups {
+				described, err := target.Admin().DescribeShareGroupOffsets(ctx, "workers")
+				require.NoError(t, err)
+				require.EqualValues(t, 3, described["workers"].Offsets[name][0].StartOffset)
 			}
 			require.NotContains(t, string(out), "newcomer")
 			require.Regexp(t, `the replication factor 1, and retention.ms=-\d+\.`, string(out))
@@ -120,17 +124,20 @@ func commitOffset(t *testing.T, c *fixture.Cluster, group, topic string, offset 
 	fixture.Eventually(t, "the group has an offset", func(ctx context.Context) error { return c.Admin().CommitAllOffsets(ctx, group, offsets) })
 }
 
-// createShareGroup creates a share group without members, whose queue starts at the end of a topic that has records.
-func createShareGroup(t *testing.T, c *fixture.Cluster, group, topic string) {
+// createShareGroup creates a share group without members, whose queue of partition 0 starts at an offset.
+func createShareGroup(t *testing.T, c *fixture.Cluster, group, topic string, offset int64) {
 	t.Helper()
-	member := newClient(t, c, kgo.ShareGroup(group), kgo.ConsumeTopics(topic))
-	defer member.Close()
-	fixture.Eventually(t, "the share group has a start offset", func(ctx context.Context) error {
-		poll, cancel := context.WithTimeout(ctx, time.Second)
-		defer cancel()
-		member.PollFetches(poll)
+	member := newClient(t, c, kgo.ShareGroup(group), kgo.ConsumeTopics(topic)) // Kafka 4.1 alters only a group that exists.
+	fixture.Eventually(t, "the share group has the topic", func(ctx context.Context) error {
 		described, err := c.Admin().DescribeShareGroupOffsets(ctx, group)
-		return errors.Join(err, fixture.ErrorUnless(described[group].Offsets[topic][0].StartOffset > 0, "%v", described))
+		return errors.Join(err, fixture.ErrorUnless(len(described[group].Offsets[topic]) > 0, "%v", described))
+	})
+	member.Close()
+	offsets := kadm.Offsets{}
+	offsets.AddOffset(topic, 0, offset, -1)
+	fixture.Eventually(t, "the share group has the start offset", func(ctx context.Context) error {
+		altered, err := c.Admin().AlterShareGroupOffsets(ctx, group, offsets)
+		return errors.Join(err, altered.Error())
 	})
 }
 

@@ -141,6 +141,11 @@ RELEASE_STEPS += replay
 step-replay: brokers install-librdkafka install-upstream
 	$(call go-step,./integration/recovery,TestLostClusterComesBack TestGroupsAreRead TestNoGroupSkipsARecord TestReplayWithSeparateController TestSecondDisaster)
 
+# The coordinator moves, has 40 MB of metadata strings, and fails to load a partition.
+RELEASE_STEPS += coordinator
+step-coordinator: brokers
+	$(call go-step,./integration/recovery,TestCoordinatorAccidents)
+
 # Clones and a rebuilt cluster are refused, and one history is accepted through restarts, a replaced host and an upgrade. Most tests run
 # with a separate controller and with three combined nodes.
 RELEASE_STEPS += forks
