@@ -19,10 +19,9 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 )
 
-// replayRows measures the speed of a replay, and what the agent spends on the groups' offsets.
+// replayRows measures the speed of a replay.
 func replayRows(t *trial) (rows []Row) {
 	bed := startBackup(t, testbed.Config{Zones: 1, BucketOnlyZones: 2, ZonesDir: t.tempDir("")}, rf1)
-	reader := groupReaderRow(t, bed)
 	codecs := []struct {
 		name  string
 		codec kgo.CompressionCodec
@@ -44,7 +43,7 @@ func replayRows(t *trial) (rows []Row) {
 	}
 	ratio := func(row Row) float64 { return row.Value / row.Baseline }
 	slowest := slices.MinFunc(rows, func(a, b Row) int { return cmp.Compare(ratio(a), ratio(b)) })
-	return append(rows, reader,
+	return append(rows,
 		Row{Name: "backup.replay_ratio", Unit: "x", Value: ratio(slowest), Busy: slowest.Busy, Note: "the lowest, of " + slowest.Name},
 		Row{Name: "backup.replay_peak_memory", Unit: "MiB", Value: float64(peakBytes >> 20), Note: "the highest of all replays"})
 }

@@ -7,6 +7,7 @@ var scaleParts = []group{
 	{"scale.initial", scaleInitialPart},
 	{"scale.fetch", scaleFetchPart},
 	{"scale.pins", scalePinsPart},
+	{"scale.groups", scaleGroupsPart},
 	{"scale.idle", scaleIdlePart},
 	{"scale.compacted", scaleCompactedPart},
 }
