@@ -29,7 +29,7 @@ func TestUnsupportedKafka(t *testing.T) {
 	n := startWithRecords(t, kafka.Config{Version: kafka.Newest, Libs: libs}, agentOption(t))
 	reason := "Kafka " + kafka.Newest + " lacks the hook kafka.cluster.Partition.leaderLogIfLocal(): scala.Option"
 
-	n.awaitUnsupported(t, "relay", "backup (failed)", "synchronous backup")
+	n.awaitUnsupported(t, "relay", "backup (failed)", "synchronous backup", "backup of groups")
 	account := n.queryAccount(t).GetLedger()
 	require.Contains(t, feature.List(account.GetFeatures()).Get(feature.Relay).GetReason(), reason)
 	require.NotEmpty(t, account.GetEntries())
@@ -50,8 +50,8 @@ func TestUnsupportedKafka(t *testing.T) {
 	require.Empty(t, stored)
 	disabled := " is disabled: " + reason
 	messages := []string{
-		"Starting Walbridge", "The synchronous backup" + disabled, "The backup" + disabled, "Produce pipelining is enabled",
-		"The relay" + disabled,
+		"Starting Walbridge", "The synchronous backup" + disabled, "The backup of groups" + disabled, "The backup" + disabled,
+		"Produce pipelining is enabled", "The relay" + disabled,
 	}
 	lines := n.agentLog(t)
 	require.Len(t, lines, len(messages))

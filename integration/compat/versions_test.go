@@ -88,6 +88,16 @@ func TestUntestedKafka(t *testing.T) {
 	})
 }
 
+// TestUnsupportedCoordinator simulates a future Kafka whose group coordinator the agent cannot find. The records' backup must continue.
+func TestUnsupportedCoordinator(t *testing.T) {
+	libs := renameMember("groupCoordinator", "groupCoordinatoR").kafkaLibs(t, kafka.Newest)
+	n := startWithRecords(t, kafka.Config{Version: kafka.Newest, Libs: libs}, agentOption(t))
+	n.awaitUnsupported(t, "backup of groups (failed)")
+	fixture.AwaitOutput(t, []string{"status", "--target", n.zone.Daemon.Target()}, 1,
+		"DEGRADED: the backup of groups is enabled, but cannot run", "lacks the hook kafka.server.KafkaApis.groupCoordinator()")
+	require.NoError(t, upload.AwaitEnd(t.Context(), n.zone.Daemon, n.Admin(), allPartitions))
+}
+
 // relabeledLibs returns the jars of the newest Kafka with another version number.
 func relabeledLibs(t *testing.T, version string) string {
 	const file = "kafka/kafka-version.properties"

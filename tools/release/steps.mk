@@ -41,7 +41,7 @@ step-s3-servers: need-micromamba
 # The agent disables itself on a Kafka that it does not support.
 RELEASE_STEPS += unsupported-kafka
 step-unsupported-kafka: brokers
-	$(call go-step,./integration/compat,TestUntestedKafka TestBrokenAgentJar TestZooKeeperMode)
+	$(call go-step,./integration/compat,TestUntestedKafka TestUnsupportedCoordinator TestBrokenAgentJar TestZooKeeperMode)
 
 # Every supported Kafka version, JDK 17 and 21, and other Java agents. On each version, the simulator also runs the scenarios
 # of the synchronous backup, and of the retries after a restart. With RUN, only the Go tests run.

@@ -67,6 +67,7 @@ class CheckCommandIT {
                   produce pipelining   runs
                   backup               runs
                   synchronous backup   runs
+                  backup of groups     runs
                   config validation    runs
                 """, ""), result);
     }
@@ -91,7 +92,8 @@ class CheckCommandIT {
         move(find(libs, CLIENTS_JAR), "clients/build/libs");
         Result result = java("check", home.toString(), "--output", "json");
         assertEquals(3, result.exitCode, result.toString());
-        assertEquals(List.of("traffic accounting", "backup", "synchronous backup", "config validation"), result.features("supported"));
+        assertEquals(List.of("traffic accounting", "backup", "synchronous backup", "backup of groups", "config validation"),
+                result.features("supported"));
         assertEquals(List.of("replica selector", "relay", "produce pipelining"), result.features("untested"));
     }
 
