@@ -37,7 +37,7 @@ func readOffsets(t *testing.T, store catalog.Store, l catalog.Log) (offsets []in
 // readRange is readOffsets for some offsets of a log.
 func readRange(t *testing.T, store catalog.Store, l catalog.Log, selected storedlog.Range) (offsets []int64, lost []Chunk) {
 	t.Helper()
-	all := []Selection{{&l, selected}}
+	all := []Selection{{Log: &l, Range: selected}}
 	require.NoError(t, Read(t.Context(), store, all, func(_ int, c Chunk) error {
 		if c.Lost != nil {
 			lost = append(lost, c)
@@ -107,7 +107,7 @@ func TestReadSkipsLostSections(t *testing.T) {
 	require.Equal(t, []int64{0, 4, 6}, offsets)
 	require.Len(t, lost, 2)
 	for i, first := range []int64{2, 8} {
-		require.Equal(t, Chunk{storedlog.Range{First: first, Last: first + 1}, nil, lost[i].Lost}, lost[i])
+		require.Equal(t, Chunk{Range: storedlog.Range{First: first, Last: first + 1}, Lost: lost[i].Lost}, lost[i])
 		require.ErrorIs(t, lost[i].Lost, backends.ErrChecksum)
 	}
 }

@@ -30,7 +30,7 @@ func TestLaterProcessIsFoundInALaterStep(t *testing.T) {
 	f.PutFrame(nil, rewritten)
 
 	logs := readLogs(t, f)
-	selections := []Selection{{&logs[0], logs[0].Known()}, {&logs[1], logs[1].Known()}}
+	selections := []Selection{{Log: &logs[0], Range: logs[0].Known()}, {Log: &logs[1], Range: logs[1].Known()}}
 	var got []byte
 	require.NoError(t, Read(t.Context(), f.Quorum(), selections, func(i int, c Chunk) error {
 		if i == 0 {

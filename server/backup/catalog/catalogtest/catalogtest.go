@@ -4,6 +4,7 @@ package catalogtest
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"slices"
 	"testing"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/walbridge/walbridge/backends/quorum"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/server/format/frame"
+	"github.com/walbridge/walbridge/server/format/recordbatch"
 	"github.com/walbridge/walbridge/server/format/segment/segmenttest"
 )
 
@@ -109,10 +111,14 @@ func (f *Fixture) PutBatches(epoch int32, offset int64, n int, mutate Mutation) 
 
 // Section returns a section with the offsets from first to last.
 func (f *Fixture) Section(partition int32, data []byte, first, last int64) frame.Section {
+	maxTimestampMs := int64(-1)
+	for batch := range recordbatch.All(data) {
+		maxTimestampMs = max(maxTimestampMs, int64(binary.BigEndian.Uint64(batch[recordbatch.MaxTimestampAt:])))
+	}
 	return frame.Section{Chunks: [][]byte{data}, Entry: &framev1.Entry{
 		TopicId: TopicID[:], Topic: Topic, Partition: partition, SegmentId: TopicID[:], LogDirId: TopicID[:],
 		Restorable: true, Lineage: f.Epochs, LeaderEpoch: f.Epochs[len(f.Epochs)-1].Epoch, LogStartOffset: f.LogStart,
-		BaseOffset: first, LastOffset: last, MaxTimestampMs: 5, SegmentBytes: 500, HighWatermark: f.HighWatermark,
+		BaseOffset: first, LastOffset: last, MaxTimestampMs: maxTimestampMs, SegmentBytes: 500, HighWatermark: f.HighWatermark,
 		Length: uint32(len(data)), Crc32C: backends.Checksum(data),
 	}}
 }
