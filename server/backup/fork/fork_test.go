@@ -210,7 +210,7 @@ func TestRollingRestartDoesNotWait(t *testing.T) {
 }
 
 func TestNoForkFromDisksUploads(t *testing.T) {
-	sim.Run(t, sim.Size(20, 300), func(t *testing.T, seed uint64) {
+	sim.Run(t, sim.Size(40, 300), func(t *testing.T, seed uint64) {
 		w, original := newWorld(seed)
 		clone := &cluster{log: slices.Clone(original.log), epoch: original.epoch + 1}
 		hasOtherIDs := w.random.IntN(2) == 0
