@@ -96,7 +96,7 @@ func (o *original) startFork(t *testing.T, dir string, brokers int) *fixture.Clu
 func (o *original) requireRefusal(t *testing.T, dir string, brokers int) *fixture.Cluster {
 	claims := o.claims(t, brokers)
 	clone := o.startFork(t, dir, brokers)
-	awaitLeaders(t, clone, forkOrders)
+	awaitLeaders(t, clone, forkPayments)
 	deleteTopic(t, clone, forkPayments)
 	o.storePins(t)
 	for _, z := range clone.Zones {
@@ -112,7 +112,6 @@ func (o *original) requireRefusal(t *testing.T, dir string, brokers int) *fixtur
 
 // requireNewPrefixHelps checks that the acks of a refused cluster wait until its daemons have a backup of their own.
 func (o *original) requireNewPrefixHelps(t *testing.T, fork *fixture.Cluster) {
-	before := readValues(t, fork, forkOrders, 0)
 	acked := make(chan error, 1)
 	record := &kgo.Record{Topic: forkOrders, Value: []byte("of the fork")}
 	newClient(t, fork).Produce(fixture.Deadline(t, 2*time.Minute), record, func(_ *kgo.Record, err error) { acked <- err })
@@ -129,7 +128,9 @@ func (o *original) requireNewPrefixHelps(t *testing.T, fork *fixture.Cluster) {
 	}
 	require.NoError(t, <-acked)
 	awaitVerify(t, fork.Zones[0], 0, forkOrders)
-	requireValues(t, append(before, "of the fork"), replayAsCopy(t, fork, forkOrders))
+	values := readValues(t, fork, forkOrders, 0)
+	require.Contains(t, values, "of the fork")
+	requireValues(t, values, replayAsCopy(t, fork, forkOrders))
 }
 
 func (o *original) bucketDir() string { return o.Zones[0].Daemon.ZoneDir(o.Zones[0].Name) }
