@@ -5,6 +5,7 @@ package recovery_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -78,7 +79,10 @@ func TestOneHistoryIsAccepted(t *testing.T) {
 				controllers = []*kafka.Broker{o.Cluster.Cluster.Controller}
 			}
 			for _, node := range controllers {
-				require.NoError(t, errors.Join(node.Stop(fixture.Deadline(t, time.Minute)), node.Start(t.Context())))
+				require.NoError(t, errors.Join(node.Stop(fixture.Deadline(t, time.Minute)), node.Launch()))
+				fixture.Eventually(t, "the node is back", func(ctx context.Context) error {
+					return o.CreateTopic(ctx, fmt.Sprint("unselected-", time.Now().UnixNano()), 1, nil)
+				})
 			}
 			time.Sleep(5 * time.Second) // The brokers store pins with the new epoch.
 			o.requireAcks(t)

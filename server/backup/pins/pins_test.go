@@ -5,6 +5,7 @@ package pins
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -60,6 +61,40 @@ func TestRead(t *testing.T) {
 			require.Equal(t, tc.want == nil, reading.Usable != nil)
 		})
 	}
+}
+
+// readCounter counts the objects that are fetched.
+type readCounter struct {
+	catalog.Store
+	reads atomic.Int32
+}
+
+func (c *readCounter) ReadValid(ctx context.Context, name string, length int, off int64, valid func([]byte) error) ([]byte, error) {
+	c.reads.Add(1)
+	return c.Store.ReadValid(ctx, name, length, off, valid)
+}
+
+func TestWritesAndGCFetchEachObjectOnce(t *testing.T) {
+	f := catalogtest.New(t)
+	put := func(name string, epoch int32) {
+		for zone := range f.Buckets {
+			f.Put(zone, name, catalog.MarshalChecksummed(leaderOf(epoch)))
+		}
+	}
+	put("c/pins/2-0", 4)
+	put("c/pins/2-7200", 5)
+	store := &readCounter{Store: f.Quorum()}
+	k := newKeeper(store, &Report{Pins: &framev1.PinSet{}})
+	latestEpoch := func() int32 { return k.Read(t.Context()).Usable.Latest.Of(catalogtest.TopicID, 0).GetLeaderEpoch() }
+	require.EqualValues(t, 5, latestEpoch())
+	require.EqualValues(t, 5, latestEpoch())
+	require.EqualValues(t, 2, store.reads.Load())
+
+	put("c/pins/2-7260", 6)
+	require.EqualValues(t, 6, latestEpoch())
+	_, err := k.write(t.Context(), &framev1.PinSet{}, pinsWrite{}, catalog.DeletionExpiry{})
+	require.NoError(t, err)
+	require.EqualValues(t, 3, store.reads.Load())
 }
 
 // atomicOnly is a bucket that rejects each write that a crash could tear.
