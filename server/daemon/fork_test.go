@@ -355,10 +355,9 @@ func TestPinsOfTenThousandPartitions(t *testing.T) {
 				CommittedEpoch: 1 << 20, ReportedAtMs: large, LogStartOffset: large, FirstRequiredOffset: large, HighWatermark: large,
 				RestoreStartOffset: new(large), WholeFromOffset: new(large), Selected: true, BackedUp: true,
 				Lineage: epochs, RecentEpochs: epochs[:4],
-				Settings: &framev1.TopicSettings{ReplicationFactor: 3, Overrides: map[string]string{"min.insync.replicas": "2"}},
-				CommittedOffsets: &framev1.CommittedOffsets{Topics: []*framev1.TopicOffsets{{TopicId: id16, Groups: []*framev1.GroupOffsets{
-					{Group: "billing", Partitions: []int32{i}, Offsets: []int64{large}, LeaderEpochs: []int32{-1}},
-				}}}},
+				Settings: &framev1.TopicSettings{
+					ReplicationFactor: 3, Overrides: map[string]string{"min.insync.replicas": "2"}, SelectionChangedAtMs: large,
+				},
 			})
 		}
 		send := func(serialized []byte) error {
