@@ -40,6 +40,8 @@ final class PartitionLog {
     private final Map<Long, List<Long>> openTransactions = new HashMap<>();
     private boolean hasEmptyBatch;
     private long endOffset;
+    private long firstGap = Long.MAX_VALUE;
+    private long endOfLastGap;
 
     PartitionLog(ByteBuffer batches) {
         int position = 0;
@@ -68,17 +70,6 @@ final class PartitionLog {
         return batches;
     }
 
-    /** Returns the batches that cover the offsets from 0 on without a gap. */
-    static ByteBuffer beforeFirstGap(ByteBuffer log) {
-        int position = 0;
-        long nextOffset = 0;
-        while (position < log.limit() && log.getLong(position) == nextOffset) {
-            nextOffset += log.getInt(position + LAST_OFFSET_DELTA) + 1;
-            position += LENGTH_END + log.getInt(position + LENGTH);
-        }
-        return log.slice(0, position);
-    }
-
     /** Returns the records that a consumer with this isolation level must receive. */
     List<History.Received> records(boolean isReadCommitted) {
         Set<SentRecord.TransactionState> hidden = isReadCommitted ? EnumSet.of(SentRecord.TransactionState.OPEN, SentRecord.TransactionState.ABORTED) : Set.of();
@@ -87,6 +78,16 @@ final class PartitionLog {
 
     long endOffset() {
         return endOffset;
+    }
+
+    /** Returns the offset up to which the batches cover every offset from 0 on. */
+    long contiguousEnd() {
+        return Math.min(firstGap, endOffset);
+    }
+
+    /** Returns the offset from which the batches cover every offset. */
+    long endOfLastGap() {
+        return endOfLastGap;
     }
 
     boolean hasEmptyBatch() {
@@ -104,6 +105,10 @@ final class PartitionLog {
     private void parseBatch(ByteBuffer batch) {
         short attributes = batch.getShort(ATTRIBUTES);
         long producerId = batch.getLong(PRODUCER_ID);
+        if (batch.getLong(0) != endOffset) {
+            firstGap = Math.min(firstGap, endOffset);
+            endOfLastGap = batch.getLong(0);
+        }
         endOffset = batch.getLong(0) + batch.getInt(LAST_OFFSET_DELTA) + 1;
         hasEmptyBatch |= batch.getInt(RECORD_COUNT) == 0;
         batch.position(RECORDS);

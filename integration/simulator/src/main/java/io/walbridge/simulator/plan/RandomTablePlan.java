@@ -21,22 +21,25 @@ import java.util.Map;
 /**
  * Draws the plan of a seed with the backup of a compacted topic. Kafka's cleaner removes a tombstone or a marker about a second after
  * it was written, which is faster than a disturbed copy. Leader changes start copies, while the daemons and the buckets fail.
+ * New replicas fetch the cleaned log, and lead. Every third table is synchronous.
  */
 final class RandomTablePlan {
     static final String PREFIX = "table-";
 
     private static final int PARTITIONS = 2;
-    private static final int LEADER_CHANGES = 4;
+    private static final int LEADER_CHANGES = 5;
     private static final int DEPENDENCY_FAULTS = 8;
 
     private final Dice dice;
     private final PlanBuilder plan;
     private final boolean hasSeveralDisks;
+    private final boolean isSynchronous;
 
     private RandomTablePlan(long seed) {
         dice = new Dice(seed);
         hasSeveralDisks = dice.oneIn(4);
-        plan = new PlanBuilder(PREFIX + seed, StorageKind.EXPRESS).summary("backup of a compacted topic");
+        isSynchronous = seed % 3 == 0;
+        plan = new PlanBuilder(PREFIX + seed, StorageKind.EXPRESS).summary((isSynchronous ? "synchronous " : "") + "backup of a compacted topic");
     }
 
     static Plan draw(long seed) {
@@ -51,7 +54,7 @@ final class RandomTablePlan {
     /** Every replica must be in sync. One that missed a tombstone would keep its key, and Kafka itself would have no single table. */
     private void drawCluster() {
         plan.logDirectories(hasSeveralDisks ? 2 : 1)
-                .brokerProperty("walbridge.backup.topics", Topics.TABLE)
+                .brokerProperty(isSynchronous ? Settings.SYNC_TOPICS : "walbridge.backup.topics", Topics.TABLE)
                 .brokerProperty(Settings.RELAY_ENABLE, "false")
                 .brokerProperty(Settings.SESSION_TIMEOUT_MS, "1500")
                 .brokerProperty(Settings.CLEANER_BACKOFF_MS, dice.pick("100", "300"))
@@ -72,7 +75,8 @@ final class RandomTablePlan {
             Fault election = new LeaderChanges.Election(partition, dice.choice(), false);
             Fault restart = new SyncFaults.LeaderFailure(partition, dice.pick(Failure.SHUTDOWN, Failure.CRASH));
             Fault move = hasSeveralDisks ? new DiskFaults.MoveLog(2, partition) : election;
-            plan.fault(dice.millis(1000, 7000), dice.pick(election, election, move, restart), dice.millis(0, 1500));
+            Fault newReplica = new LeaderChanges.Reassignment(partition, dice.choice());
+            plan.fault(dice.millis(1000, 7000), dice.pick(election, election, move, restart, newReplica, newReplica), dice.millis(0, 1500));
         }
     }
 
