@@ -155,6 +155,24 @@ func TestEraseOwnSectionsBelowACopy(t *testing.T) {
 	})
 }
 
+// The new leader's segments begin elsewhere, so its copy may end lower.
+func TestTheSectionsOfALaterLeaderStay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, true)
+		w.putCopy(1, "COPY", 3)
+		w.changePins(func(set *framev1.PinSet) { set.Partitions[0].CopiedBelow = 3 })
+		c := w.newCommand(unwrapped)
+		c.afterRound = func(r Round) {
+			if r.Number == 1 {
+				w.Epochs = []*framev1.EpochStart{{}, {Epoch: 1, StartOffset: 3}}
+				w.PutFrame(nil, w.record(secret, 2))
+			}
+		}
+		require.NoError(t, c.run(t.Context()))
+		require.Equal(t, []int64{2}, w.grep(secret))
+	})
+}
+
 func TestFindSeesWhatNoReaderReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, true)

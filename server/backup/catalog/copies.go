@@ -102,8 +102,7 @@ func (p *Pins) IsCopiedOver(e *framev1.Entry) bool {
 // isCopiedOver applies a topic's own pin, which may be nil. Only that pin can tell, because a later copy may end below an earlier one, and
 // then needs the sections in between. So may the copy of a later leader.
 func isCopiedOver(own *framev1.Pin, e *framev1.Entry) bool {
-	return !TopicID(e.GetTopicId()).IsCopy() && e.GetRestorable() &&
-		e.GetLeaderEpoch() <= own.GetLeaderEpoch() && e.GetLastOffset() < own.GetCopiedBelow()
+	return !TopicID(e.GetTopicId()).IsCopy() && e.GetLeaderEpoch() <= own.GetLeaderEpoch() && e.GetLastOffset() < own.GetCopiedBelow()
 }
 
 // isReplaced reports whether a quorum of buckets has the pin of a later copy with everything that a copy has. The later copy of a log
