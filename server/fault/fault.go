@@ -180,7 +180,7 @@ func findInBackup(s *walbridgev1.GetStatusResponse) []Fault {
 		faults = append(faults, Fault{
 			Summary: "a selected topic lacks the backup that its list asks for",
 			Detail:  "risk of data loss: " + human.ListUpTo(2, ineligible),
-			Remedy:  "move it from walbridge.backup.sync.topics to walbridge.backup.topics; if it is on that list, upgrade the agent",
+			Remedy:  "upgrade the agent",
 		})
 	}
 

@@ -1,12 +1,10 @@
 package rpc
 
 import (
-	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/walbridge/walbridge/internal/feature"
-	walbridgev1 "github.com/walbridge/walbridge/proto/walbridge/v1"
 	"github.com/walbridge/walbridge/server/fault"
 )
 
@@ -20,10 +18,10 @@ var (
 	lagDesc             = agentDesc("lag_records", "Records of the selected partitions that are not uploaded yet.")
 	lagSecondsDesc      = agentDesc("lag_seconds", "How long the oldest new record has waited for its upload. A log's initial upload does not count.")
 	unrestorableDesc    = agentDesc("unrestorable_partitions", "Selected partitions whose logs are not fully uploaded yet.")
-	ineligibleDesc      = agentDesc("ineligible_topics", "Compacted topics that the synchronous list selects, or that the storage manager cannot back up.")
+	ineligibleDesc      = agentDesc("ineligible_topics", "Compacted topics that the storage manager cannot back up.")
 	syncPartitionsDesc  = agentDesc("sync_partitions", "Leader partitions whose acks wait for the synchronous backup.")
 	syncStalledDesc     = agentDesc("sync_stalled", "1 if the upload of a synchronous partition is stalled, so that its acks time out.")
-	syncUnavailableDesc = agentDesc("sync_unavailable", "1 if the synchronous backup has failed, or selects a topic that it cannot back up.")
+	syncUnavailableDesc = agentDesc("sync_unavailable", "1 if the synchronous backup has failed.")
 )
 
 func agentDesc(name, help string, labels ...string) *prometheus.Desc {
@@ -62,14 +60,13 @@ func (a *agentState) Collect(metrics chan<- prometheus.Metric) {
 	gauge(servingDesc, float64(agent.GetState().GetServingBrokers()))
 
 	report := agent.GetReport()
-	selectsIneligibleTopic := slices.ContainsFunc(report.GetIneligibleTopics(), (*walbridgev1.IneligibleTopic).GetSyncSelected)
 	gauge(lagDesc, float64(report.GetLagRecords()))
 	gauge(lagSecondsDesc, fault.Lag(report).Seconds())
 	gauge(unrestorableDesc, float64(len(report.GetUnrestorable())))
 	gauge(ineligibleDesc, float64(len(report.GetIneligibleTopics())))
 	gauge(syncPartitionsDesc, float64(len(report.GetSyncPartitions())))
 	gauge(syncStalledDesc, oneIf(fault.IsSyncStalled(report)))
-	gauge(syncUnavailableDesc, oneIf(features.HasFailed(feature.SyncBackup) || selectsIneligibleTopic))
+	gauge(syncUnavailableDesc, oneIf(features.HasFailed(feature.SyncBackup)))
 }
 
 func oneIf(condition bool) float64 {

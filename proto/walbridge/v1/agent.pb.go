@@ -817,7 +817,7 @@ type ReportAgentResponse struct {
 	// Whether the next report may have changed_pins instead of retention_pins. It is set if the daemon has taken the pins of this report,
 	// and has got all pins within the last ten seconds.
 	AcceptsChangedPins bool `protobuf:"varint,3,opt,name=accepts_changed_pins,json=acceptsChangedPins,proto3" json:"accepts_changed_pins,omitempty"`
-	// Always set by a daemon that can release the copies of compacted partitions. The agent begins no copy without it.
+	// Always set. An earlier agent begins no copy of a compacted partition without it.
 	AcceptsCopies bool `protobuf:"varint,4,opt,name=accepts_copies,json=acceptsCopies,proto3" json:"accepts_copies,omitempty"`
 	// The ids of the copies whose pins are in a quorum of buckets, except those that had begun when the pins were stored.
 	PinnedCopies [][]byte `protobuf:"bytes,5,rep,name=pinned_copies,json=pinnedCopies,proto3" json:"pinned_copies,omitempty"`
@@ -1318,7 +1318,7 @@ type AgentReport struct {
 	RetentionPins *RetentionPins `protobuf:"bytes,4,opt,name=retention_pins,json=retentionPins,proto3" json:"retention_pins,omitempty"`
 	// Selected partitions, as topic-partition, whose logs are not fully uploaded yet. At most 1,000.
 	Unrestorable []string `protobuf:"bytes,5,rep,name=unrestorable,proto3" json:"unrestorable,omitempty"`
-	// The leader partitions that walbridge.backup.sync.topics selects, except the ineligible ones. At most 1,000; the
+	// The leader partitions that walbridge.backup.sync.topics selects. At most 1,000; the
 	// stalled ones come first.
 	SyncPartitions []*SyncPartition `protobuf:"bytes,6,rep,name=sync_partitions,json=syncPartitions,proto3" json:"sync_partitions,omitempty"`
 	// The sections that the daemon has rejected as invalid, and that are still missing from the backup. At most 1,000.
@@ -1718,7 +1718,7 @@ type IneligibleTopic struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Topic  string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	Reason string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Whether walbridge.backup.sync.topics selects the topic. Its acks do not wait for the backup nevertheless.
+	// Only an earlier agent sets it, for a topic that walbridge.backup.sync.topics selects.
 	SyncSelected  bool `protobuf:"varint,3,opt,name=sync_selected,json=syncSelected,proto3" json:"sync_selected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
