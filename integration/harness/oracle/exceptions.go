@@ -45,5 +45,5 @@ func (t *Topic) ForgetPromises() {
 }
 
 // mayHaveGapInCopy reports whether a table can lack offsets that the buckets hold. No leader heals a deleted or deselected table, and a
-// reader must not fill the hole of one copy from another (ADR 21), because that can bring deleted keys back.
+// reader joins only one copy with the original batches above it (ADR 21). Filling a hole from another upload can bring deleted keys back.
 func (t *Topic) mayHaveGapInCopy() bool { return t.hasUnhealedDamage && t.WasCompacted() }
