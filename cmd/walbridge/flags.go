@@ -221,19 +221,23 @@ func (f *timeoutFlag) Set(text string) error {
 func (f *timeoutFlag) Type() string { return "duration" }
 
 // timeFlag is an RFC 3339 timestamp or a duration before now. It implements pflag.Value.
-type timeFlag struct{ time.Time }
+type timeFlag struct {
+	time.Time
+	// isRelative reports whether the time was given as a duration.
+	isRelative bool
+}
 
 func (f *timeFlag) Set(text string) error {
 	ago, err := time.ParseDuration(text)
 	if err == nil && ago >= 0 {
-		f.Time = time.Now().Add(-ago)
+		f.Time, f.isRelative = time.Now().Add(-ago), true
 		return nil
 	}
 	t, err := time.Parse(time.RFC3339, text)
 	if err != nil {
 		return errors.New("must be a time, such as 2026-12-17T10:00:00Z, or a duration before now, such as 30m")
 	}
-	f.Time = t
+	f.Time, f.isRelative = t, false
 	return nil
 }
 

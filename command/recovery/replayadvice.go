@@ -21,6 +21,11 @@ func (r *Report) advice() string {
 			fmt.Fprintf(&text, "NOT REPLAYED: %s: %s\n", topic.Topic, topic.Error)
 		}
 	}
+	r.writeShardsAdvice(&text)
+	if r.Shard != "" { // The run that finishes the topics has the rest, but no commands for the groups.
+		r.writeGroupsAdvice(&text)
+		return withHeading(text.String())
+	}
 	if len(r.WithoutBackup) > 0 {
 		fmt.Fprintf(&text, "WARNING: the cluster also had these topics, which have no backup: %s\n", strings.Join(r.WithoutBackup, ", "))
 	}
@@ -42,10 +47,14 @@ func (r *Report) advice() string {
 	if r.isOtherCluster {
 		text.WriteString("Users, ACLs and quotas did not return, because the backup has none. Create them before you start the clients.\n")
 	}
-	if text.Len() == 0 {
+	return withHeading(text.String())
+}
+
+func withHeading(advice string) string {
+	if advice == "" {
 		return ""
 	}
-	return "Still to do:\n" + text.String()
+	return "Still to do:\n" + advice
 }
 
 // nameTopics returns the names of some replayed topics, or the number of all of them.
@@ -107,8 +116,12 @@ func (r *Report) writeSettingsAdvice(w io.Writer) {
 			}
 		}
 	}
-	writeCommands("WARNING: replay alters only a topic that it has created, and needs AlterConfigs. To change the other settings, run:\n",
-		func(topic *Replayed) string { return topic.PendingCommand })
+	pendingIntroduction := "WARNING: replay alters only a topic that it has created, and needs AlterConfigs. To change the other settings, run:\n"
+	if r.Replay != nil && r.Replay.Settings != nil && r.Replay.Settings.IsUnfinished {
+		pendingIntroduction = "The topic is unfinished, because other partitions may follow. A replay without --partition adds them, and " +
+			"finishes it. If it gets no other partition, run:\n"
+	}
+	writeCommands(pendingIntroduction, func(topic *Replayed) string { return topic.PendingCommand })
 	writeCommands("If the setting that would delete or reject records is right, and once those records may go, run:\n",
 		func(topic *Replayed) string { return topic.LaterCommand })
 }

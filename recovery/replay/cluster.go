@@ -32,7 +32,8 @@ const (
 type Connect func(...kgo.Opt) (*kgo.Client, error)
 
 // Cluster is the Kafka cluster that receives a replay. Open its targets, and assign their logs. Then call Resume, Prepare, CommitGroups,
-// Produce and Finish in that order. Each step skips the targets that have failed, and returns only an error that concerns all of them.
+// Produce and Finish in that order. CreateShared and ReadReceipts may precede the scan, and StoreReceipts may come last.
+// Each step skips the targets that have failed, and returns only an error that concerns all of them.
 type Cluster struct {
 	// ID is known once Open has succeeded.
 	ID string

@@ -68,7 +68,7 @@ func (c *Cluster) create(ctx context.Context, t *Target) error {
 // initialOverrides returns the stored overrides as an unfinished topic has them. They hide no inherited value that the replay needs.
 func (t *Target) initialOverrides() map[string]string {
 	stored := t.Original.stored().GetOverrides()
-	overrides := (&settings{overrides: stored}).unfinished(t.records())
+	overrides := (&settings{overrides: stored}).unfinished(t.expected())
 	if _, isOverridden := stored[retentionMsKey]; !isOverridden {
 		delete(overrides, retentionMsKey)
 	}

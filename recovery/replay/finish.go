@@ -29,12 +29,15 @@ type Configuration struct {
 	Later     Changes    `json:"later,omitzero"`
 	// Pending has the changes that the topic still needs, because the replay may not alter it.
 	Pending Changes `json:"pending,omitzero"`
+	// IsUnfinished reports whether the topic keeps the overrides with which it takes any record, because other partitions may follow.
+	IsUnfinished bool `json:"unfinished,omitempty"`
 	// Differences has every difference from the stored topic, whatever its cause. Finish sets it.
 	Differences []Difference `json:"-"`
 	Retention   Retention    `json:"-"`
 }
 
-// Finish gives each topic that a replay has created its stored settings, in one request. It never alters another topic.
+// Finish gives each topic that a replay has created its stored settings, in one request. It never alters another topic. Nor does
+// a run that has only some partitions: another host may still be writing, and LogAppendTime would replace its timestamps.
 func (c *Cluster) Finish(ctx context.Context, targets []*Target) error {
 	return forEach(ctx, targets, func(ctx context.Context, t *Target) error {
 		t.IsComplete = !c.isDryRun
@@ -42,6 +45,10 @@ func (c *Cluster) Finish(ctx context.Context, targets []*Target) error {
 		postponed := t.findPostponed(time.Now())
 		final := resolve(maps.Clone(s.wanted), postponed)
 		pending := s.changesBetween(s.overrides, final)
+		if t.isOwn() && t.Original.IsPartial {
+			t.Configuration.IsUnfinished, t.Configuration.Pending = true, pending
+			return nil
+		}
 		if t.isOwn() {
 			err := c.apply(ctx, t, pending)
 			if err != nil && !errors.Is(err, kerr.TopicAuthorizationFailed) {

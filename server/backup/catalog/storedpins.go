@@ -3,6 +3,8 @@ package catalog
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
@@ -29,4 +31,24 @@ func (p *Pins) Newest(topic TopicID, partition int32) *framev1.Pin {
 		return later
 	}
 	return p.Of(topic, partition)
+}
+
+// LeaderRanks returns a function that gives the position of a partition's last leader among the brokers that lead a partition of a topic
+// that exists. A retired broker's pins stay forever, but take no position. The result is 0 for a partition without a pin.
+func (p *Pins) LeaderRanks() func(Partition) int {
+	isLeader := map[int32]bool{}
+	for key, pin := range p.latest {
+		if pin.GetCopy() == nil && !p.deleted[key.topic] {
+			isLeader[p.authors[pin]] = true
+		}
+	}
+	leaders := slices.Sorted(maps.Keys(isLeader))
+	return func(partition Partition) int {
+		pin := p.Of(partition.TopicID, partition.ID)
+		if pin == nil {
+			return 0
+		}
+		rank, _ := slices.BinarySearch(leaders, p.authors[pin])
+		return rank
+	}
 }

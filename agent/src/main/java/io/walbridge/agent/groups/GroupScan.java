@@ -23,6 +23,9 @@ import java.util.function.BooleanSupplier;
  * one whose offsets it cannot confirm. The rest is the snapshot's coverage.
  */
 final class GroupScan {
+    /** The group whose offsets have the receipts of a sharded replay (ADR 29). It is no application, and can have 100 MB. */
+    private static final String RECEIPTS_GROUP = "walbridge-replay";
+
     private final Broker broker;
     private final GroupCoordinator coordinator;
     private final Map<String, Uuid> topics;
@@ -61,7 +64,7 @@ final class GroupScan {
                 return Optional.empty();
             }
             int partition = coordinator.partitionFor(group.name());
-            if (partitions.containsKey(partition)) {
+            if (partitions.containsKey(partition) && !group.name().equals(RECEIPTS_GROUP)) {
                 writer.add(group, partition, ask(group, partition));
             }
         }

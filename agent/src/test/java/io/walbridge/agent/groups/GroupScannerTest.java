@@ -105,6 +105,7 @@ class GroupScannerTest {
         broker.create("other", 0);
         coordinator.groups.put(new Group("jobs", true), List.of(new Offset(0, -7, -1, "")));
         coordinator.groups.put(new Group("idle", false), List.of());
+        coordinator.groups.put(new Group("walbridge-replay", false), List.of(new Offset(0, 9, -1, "{}")));
         run(2);
         SnapshotCoverage coverage = lastPart().getCoverage();
         assertEquals(Map.of(0, 3, 1, 5), coverage.getLeaderEpochsMap());
