@@ -46,7 +46,7 @@ func (s *replayScene) stopCompacting() {
 // compactByMistake has a topic whose history has a gap at offset 3, and a copy without that history.
 func (s *replayScene) compactByMistake() {
 	s.lead(0, "a=1 a=2 a=3", 0, 0)
-	s.putCopy(1, "_ _ _ a=4")
+	s.putCopy(1, "_ _ _ a=4").Copy.CompletedAtMs = minute(4).UnixMilli()
 	s.lead(4, "b=1", 0, 0)
 	s.pins.Partitions[0].CompactedAtMs, s.IncludeDeleted = minute(3).UnixMilli(), true
 }
@@ -160,6 +160,13 @@ func TestACopyAndTheOwnSectionsAboveIt(t *testing.T) {
 		"the history of a topic that was compacted by mistake": {
 			values: "a=1 a=2 a=3 b=1", problem: "offsets 3 to 3 are missing", prepare: (*replayScene).compactByMistake,
 		},
+		"a table whose policy has been corrected": {values: "b=1 a=2 c=1", prepare: func(s *replayScene) {
+			s.lead(1, "b=1", 0, 0) // GC has spared this section.
+			s.putCopy(1, "_ b=1 a=2").Copy.CompletedAtMs = minute(2).UnixMilli()
+			s.lead(3, "c=1", 0, 0)
+			s.startLogAt(4)
+			s.pins.Partitions[0].CompactedAtMs, s.IncludeDeleted = minute(5).UnixMilli(), true
+		}},
 		"a day later, its table": {values: "a=4 b=1", prepare: func(s *replayScene) { s.compactByMistake(); s.storeEarlierPins() }},
 		"its deleted rows, and where its history is": {
 			values: "a=4 b=1", problem: "--include-deleted --until " + minute(3).UTC().Format(time.RFC3339),
@@ -168,7 +175,7 @@ func TestACopyAndTheOwnSectionsAboveIt(t *testing.T) {
 		"its history with that advice": {values: "a=1 a=2 a=3", problem: "offsets 3 to 3 are missing", prepare: func(s *replayScene) {
 			s.compactByMistake()
 			s.startLogAt(4)
-			s.Until, s.pins.Partitions[2].Copy.CompletedAtMs = minute(3), minute(4).UnixMilli()
+			s.Until = minute(3)
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
