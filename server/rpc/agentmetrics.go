@@ -1,7 +1,6 @@
 package rpc
 
 import (
-
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/walbridge/walbridge/internal/feature"

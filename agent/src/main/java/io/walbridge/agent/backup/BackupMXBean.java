@@ -14,7 +14,7 @@ public interface BackupMXBean {
     /** The patterns in walbridge.backup.topics and walbridge.backup.sync.topics. */
     List<String> getTopics();
 
-    /** The selected topics that cannot be uploaded, or not synchronously, with the reasons. */
+    /** The selected topics that cannot be uploaded, with the reasons. */
     Map<String, String> getIneligibleTopics();
 
     /**

@@ -8,8 +8,8 @@
  *
  * <ul>
  *   <li>an engine of the package {@code upload}, with the {@code BackupPolicy};
- *   <li>the {@code UploadRegistry}, which keeps one {@code PartitionBackup} for each selected leader partition, or a
- *       {@code CopySeries} if it is compacted;
+ *   <li>the {@code UploadRegistry}, which keeps one {@code PartitionBackup} for each selected leader partition, whose
+ *       {@code CopySeries} uploads what the cleaner has changed;
  *   <li>the package {@code checkpoint}, which lets the uploads resume after a restart;
  *   <li>the {@code PinReporter}, which computes the retention pins for the agent's report to the daemon.
  * </ul>

@@ -7,8 +7,8 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.walbridge.agent.broker.FakeBroker.FakePartition;
-import io.walbridge.agent.upload.StorageConfig;
 import io.walbridge.agent.groups.GroupCoordinator;
+import io.walbridge.agent.upload.StorageConfig;
 import io.walbridge.proto.frame.v1.EpochStart;
 import io.walbridge.proto.frame.v1.Pin;
 import io.walbridge.proto.frame.v1.TopicSettings;
