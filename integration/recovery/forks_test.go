@@ -124,6 +124,7 @@ func TestReplacementWithTrimmedMarks(t *testing.T) {
 	o := startOriginal(t, kafka.Config{SeparateController: true, ControllerProperties: snapshots}, 2, 0)
 	ctx, old := t.Context(), o.Zones[0]
 	before := readValues(t, o.Cluster, forkOrders, 0)
+	o.Zones[1].Daemon.Kill() // Its next pins would be a witness.
 	require.NoError(t, errors.Join(old.Daemon.Pause(), old.Broker.Pause()))
 	replacement, err := old.Replacement(ctx)
 	require.NoError(t, err)
