@@ -27,12 +27,18 @@ type loss struct {
 	occasion string
 	dir      string
 	topics   []*oracle.Topic
+	// shards is the number of hosts that share its recovery, or 0 for a plain replay.
+	shards int
 }
 
 // loseCluster copies the buckets while the daemons are frozen. The cluster then lives on.
 func (d *drill) loseCluster() {
 	time.Sleep(time.Duration(d.random.IntN(2000)) * time.Millisecond) // The last writes may or may not be uploaded.
 	l := loss{occasion: fmt.Sprint("after loss ", len(d.losses)+1), dir: filepath.Join(d.dir, fmt.Sprint("loss-", len(d.losses)+1))}
+	if d.plan.seed != smallSeed {
+		const firstStream = 1 << 32 // A stream of its own keeps the seed's history as it is.
+		l.shards = pick(newRandom(d.plan.seed, firstStream+uint64(len(d.losses))), 0, 0, 2, 3)
+	}
 	fixture.CopyFrozen(d.t, d.bucketsDir, l.dir, d.source.Zones[0].Daemon, d.source.Zones[1].Daemon)
 	d.logf("loss %d of the cluster", len(d.losses)+1)
 	d.writeConfig(l.dir)
@@ -90,7 +96,7 @@ func (d *drill) recoverLoss(target *site, l loss) *oracle.Recovery {
 		func() (err error) { verified, err = d.run(ctx, backupCommand(l.dir, "verify")); return err },
 		func() (err error) { listed, err = d.verify(ctx, l.dir, d.source.id()); return err },
 		func() (err error) {
-			r, _, err = d.replay(ctx, l.dir, backupCommand(l.dir, "replay", "--all-topics", target.bootstrapFlag()))
+			r, err = d.replayInShards(ctx, l, backupCommand(l.dir, "replay", "--all-topics", target.bootstrapFlag()))
 			return err
 		},
 	))
@@ -114,6 +120,29 @@ func (d *drill) recoverLoss(target *site, l loss) *oracle.Recovery {
 	}
 	require.NoError(d.t, together(judgments...))
 	return r
+}
+
+// replayInShards runs a replay of all topics. If hosts share it, the result is that of --finish, which must be the verdict for all.
+func (d *drill) replayInShards(ctx context.Context, l loss, line string) (*oracle.Recovery, error) {
+	var shards []func() error
+	for index := range l.shards {
+		shards = append(shards, func() error {
+			shard, err := d.run(ctx, fmt.Sprintf("%s --shard=%d/%d", line, index, l.shards))
+			if err == nil && shard.exitCode != 0 && shard.exitCode != oracle.ExitAtRisk {
+				d.report(l.occasion, nil, oracle.Violationf(oracle.StoredComesBack, "shard %d exits with %d: %s", index, shard.exitCode, shard.stderr))
+			}
+			return err
+		})
+	}
+	if err := together(shards...); err != nil {
+		return nil, err
+	}
+	if l.shards > 0 {
+		d.logf("%s, %d shards have ended", l.occasion, l.shards)
+		line += " --finish"
+	}
+	r, _, err := d.replay(ctx, l.dir, line)
+	return r, err
 }
 
 // sufferSecondDisaster deletes some recovered topics after they have got new records. Both clusters have a backup of them.
