@@ -4,6 +4,7 @@ package main
 // rows are named scale.*, and have a Floor or a Baseline.
 var scaleParts = []group{
 	{"scale.recovery", scaleRecoveryPart},
+	{"scale.shards", scaleShardsPart},
 	{"scale.initial", scaleInitialPart},
 	{"scale.fetch", scaleFetchPart},
 	{"scale.pins", scalePinsPart},

@@ -97,6 +97,23 @@ func TestPacedReadsSlowDownWhileTheyAreThrottled(t *testing.T) {
 	}
 }
 
+// The shards of a replay know nothing of each other, and all start at full speed.
+func TestManyPacedReadersShareABucket(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const readers, readsEach, perSecond = 90, 400, 5000
+		bucket, start := newLimitedBucket(perSecond), time.Now()
+		var reads errgroup.Group
+		for range readers {
+			paced := newPaced(t, bucket)
+			for range readsEach {
+				reads.Go(func() error { return paced.ReadAt(t.Context(), "x", make([]byte, 1), 0) })
+			}
+		}
+		require.NoError(t, reads.Wait())
+		require.Greater(t, readers*readsEach/time.Since(start).Seconds(), perSecond/2.0)
+	})
+}
+
 func TestOneThrottlingZoneDoesNotSlowDownTheOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		buckets := []*limitedBucket{newLimitedBucket(0), newLimitedBucket(200_000), newLimitedBucket(200_000)}

@@ -42,7 +42,9 @@ type busyBackup struct {
 	topic string
 	hosts int32
 	// hasAllTopics gives every topic its pins and its offsets.
+	// They also have their records, except in the first oldMinutes, whose entries have earlier timestamps.
 	hasAllTopics bool
+	oldMinutes   int
 	// minutes is the number of each broker's windows. They are all in the archive, or else all in the zonal buckets.
 	minutes    int
 	isArchived bool
@@ -53,6 +55,8 @@ type busyBackup struct {
 	network *rate.Limiter
 	// requests counts those for windows, in all buckets. throttled counts those beyond the archive's limit.
 	requests, throttled atomic.Int64
+	// recordBytes counts the bytes that were read beyond the indexes.
+	recordBytes atomic.Int64
 }
 
 // open creates the buckets and the pins.
@@ -93,6 +97,7 @@ func (b *busyBackup) pinsOf(broker int32) *framev1.PinSet {
 		set.Partitions = append(set.Partitions, &framev1.Pin{
 			TopicId: e.GetTopicId(), Topic: e.GetTopic(), Partition: e.GetPartition(), BackedUp: true, ReportedAtMs: set.GetReportedAtMs(),
 			LogStartOffset: firstBusyOffset, FirstRequiredOffset: firstBusyOffset, HighWatermark: highWatermark,
+			Settings: &framev1.TopicSettings{},
 		})
 	}
 	for _, group := range b.window().groups {
@@ -120,6 +125,9 @@ func (b *busyBackup) repeat(e *framev1.Entry, broker int32, minute int) *framev1
 	e = proto.CloneOf(e)
 	e.BaseOffset += shift
 	e.LastOffset += shift
+	if minute < b.oldMinutes {
+		e.MaxTimestampMs -= time.Hour.Milliseconds()
+	}
 	e.HighWatermark = new(e.GetHighWatermark() + shift)
 	if e.GetTopic() != largeTopic && broker <= b.hosts {
 		e.Partition = broker
@@ -161,8 +169,8 @@ func (b *busyBackup) head(o *busyObject, broker int32, minute int) []byte {
 			continue
 		}
 		repeated := b.repeat(e, broker, minute)
-		if e.GetTopic() == b.topic {
-			repeated.Crc32C = backends.Checksum(b.section(b.topic, repeated.GetBaseOffset(), repeated.GetLastOffset()))
+		if minute >= b.oldMinutes {
+			repeated.Crc32C = backends.Checksum(b.section(e.GetTopic(), repeated.GetBaseOffset(), repeated.GetLastOffset()))
 		}
 		head = append(head, encode(&framev1.FrameIndex{Entries: []*framev1.Entry{repeated}})...)
 	}
@@ -278,6 +286,7 @@ func (b *busyBucket) ReadAt(ctx context.Context, name string, p []byte, off int6
 		return nil // The scan of an index does not use the sections that it reads ahead.
 	}
 	shift := int64(minute) * b.backup.offsetsOf(b.backup.topic)
-	b.backup.fillSections(o, p, off, shift, func(topic string) bool { return topic == b.backup.topic })
+	b.backup.fillSections(o, p, off, shift, func(topic string) bool { return b.backup.hasAllTopics || topic == b.backup.topic })
+	b.backup.recordBytes.Add(int64(len(p)))
 	return nil
 }

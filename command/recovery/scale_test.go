@@ -212,14 +212,20 @@ func restoreBusy(t *testing.T, backup *busyBackup, configure func(*Job)) {
 	require.EqualValues(t, firstBusyOffset+backup.minutes*uploadsPerMinute, report.Partitions[0].Next)
 }
 
-func replayBusy(t *testing.T, backup *busyBackup, configure func(*Job)) {
+// newBusyScene has a cluster that discards the records, at a limited rate.
+func newBusyScene(t *testing.T, configure func(*Job)) *replayScene {
 	s := newReplayScene(t, "")
 	configure(&s.job)
 	discardRecords(t, s.cluster)
-	s.Topic, s.ToTopic = backup.topic, backup.topic
 	connect, limit := s.Connect, producedBytes{rate.NewLimiter(producedBytesPerSecond, 128<<20)}
 	limit.AllowN(time.Now(), limit.Burst())
 	s.Connect = func(opts ...kgo.Opt) (*kgo.Client, error) { return connect(append(opts, kgo.WithHooks(limit))...) }
+	return s
+}
+
+func replayBusy(t *testing.T, backup *busyBackup, configure func(*Job)) {
+	s := newBusyScene(t, configure)
+	s.Topic, s.ToTopic = backup.topic, backup.topic
 	report, err := s.job.Replay(t.Context(), s.ReplayOptions)
 	require.NoError(t, err)
 	require.True(t, report.OK, "%+v", report)
