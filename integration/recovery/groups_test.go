@@ -59,9 +59,12 @@ func TestGroupsAreRead(t *testing.T) {
 			require.NoError(t, c.CreateTopic(ctx, "unselected", 1, nil))
 			produceValues(t, newClient(t, c), name, numbered("record-", 10, 0))
 			want := map[string]string{"plain": "[2] [note]", "denied": "[2] [note]", "committed": "[6] []", "aborted": "[2] [note]", "open": "[2] [note]"}
+			var queueStart int64
 			if hasShareGroups {
 				createShareGroup(t, c, "workers", name, 3)
-				want["workers"] = "share [3] []"
+				queueStart = startOffset(t, c, "workers", name)
+				require.True(t, queueStart == 3 || kafka.IsBefore(version, "4.2"), "only Kafka 4.1 loses an altered offset")
+				want["workers"] = fmt.Sprintf("share [%d] []", queueStart)
 			}
 			commitInEveryWay(t, c, name)
 			awaitGroups(t, c, name, time.Time{}, want)
@@ -86,9 +89,7 @@ func TestGroupsAreRead(t *testing.T) {
 				require.Equal(t, want, committedOffset(t, target, group, name), group)
 			}
 			if hasShareGroups {
-				described, err := target.Admin().DescribeShareGroupOffsets(ctx, "workers")
-				require.NoError(t, err)
-				require.EqualValues(t, 3, described["workers"].Offsets[name][0].StartOffset)
+				require.Equal(t, max(queueStart, 0), startOffset(t, target, "workers", name))
 			}
 			require.NotContains(t, string(out), "newcomer")
 			require.Regexp(t, `the replication factor 1, and retention.ms=-\d+\.`, string(out))
@@ -139,6 +140,16 @@ func createShareGroup(t *testing.T, c *fixture.Cluster, group, topic string, off
 		altered, err := c.Admin().AlterShareGroupOffsets(ctx, group, offsets)
 		return errors.Join(err, altered.Error())
 	})
+}
+
+// startOffset returns where a share group's queue of partition 0 starts, according to Kafka.
+func startOffset(t *testing.T, c *fixture.Cluster, group, topic string) int64 {
+	t.Helper()
+	described, err := c.Admin().DescribeShareGroupOffsets(t.Context(), group)
+	require.NoError(t, errors.Join(err, described.Error()))
+	offset, ok := described[group].Offsets.Lookup(topic, 0)
+	require.True(t, ok, "group %s has no start offset", group)
+	return offset.StartOffset
 }
 
 // awaitGroups waits for a snapshot that covers a topic and all groups, and has exactly these offsets and metadata strings.
