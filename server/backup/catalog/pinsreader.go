@@ -15,11 +15,15 @@ type PinsReader struct {
 	Store   Store
 	Cluster string
 
+	// reading makes a read wait for a running one, whose objects it then shares. The context of that one bounds the wait.
+	reading         sync.Mutex
 	latest, earlier decodedPins
 }
 
 // Read is like [ReadPins].
 func (r *PinsReader) Read(ctx context.Context) (*Pins, error) {
+	r.reading.Lock()
+	defer r.reading.Unlock()
 	listing, err := listPins(ctx, r.Store, r.Cluster)
 	if err != nil {
 		return nil, err
