@@ -32,7 +32,7 @@ func commitOffsets(t *testing.T, c *fixture.Cluster, group string, offsets kadm.
 func TestNoGroupSkipsARecord(t *testing.T) {
 	const streamsMetadata = "AgAAAaL0kdXG"
 	ctx := t.Context()
-	sharing := kafka.Config{Properties: withShareGroups(map[string]string{})}
+	sharing := kafka.Config{Properties: withShareGroups(map[string]string{"offsets.topic.num.partitions": "1"})}
 	old := fixture.Start(t, testbed.Config{Zones: 2, Upload: "in,out,jobs", Kafka: sharing})
 	c := fixture.Start(t, testbed.Config{Zones: 1, Stock: true, Kafka: sharing})
 	zone := old.Zones[1]

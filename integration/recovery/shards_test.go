@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -65,7 +66,7 @@ func TestShardedReplay(t *testing.T) {
 	replay := func(flag string) *exec.Cmd {
 		return zone.Daemon.Command(ctx, "backup", "replay", "--all-topics", flag, "--bootstrap-server", zone.Broker.Address())
 	}
-	setQuota(kadm.AlterClientQuotaOp{Key: "producer_byte_rate", Value: 400_000}) // The shards then outlast the accidents.
+	setQuota(kadm.AlterClientQuotaOp{Key: "producer_byte_rate", Value: 200_000}) // The shards then outlast the accidents.
 	shards, outputs := make([]*exec.Cmd, partitions), make([]bytes.Buffer, partitions)
 	for i := range shards {
 		shards[i] = replay(fmt.Sprintf("--shard=%d/3", i))
@@ -73,15 +74,21 @@ func TestShardedReplay(t *testing.T) {
 		require.NoError(t, shards[i].Start())
 	}
 	admin := kadm.NewClient(newClient(t, c))
-	var ends kadm.ListedOffsets
-	fixture.Eventually(t, "every shard is writing", func(ctx context.Context) (err error) {
-		ends, err = admin.ListEndOffsets(ctx, topic)
-		return errors.Join(err, fixture.ErrorUnless(min(ends[topic][0].Offset, ends[topic][1].Offset, ends[topic][2].Offset) > 0, "%v", ends))
-	})
-	c.Zones[0].Broker.Kill()
+	awaitWriting := func(partition int32) {
+		fixture.Eventually(t, "a shard is writing", func(ctx context.Context) error {
+			ends, err := admin.ListEndOffsets(kadm.WithAuthorizedOps(ctx), topic) // This option bypasses the client's cache.
+			return errors.Join(err, fixture.ErrorUnless(ends[topic][partition].Offset > 0, "%v", ends))
+		})
+	}
+	awaitWriting(2)
 	require.NoError(t, shards[2].Process.Kill())
-	require.Error(t, shards[2].Wait())
-	require.Less(t, ends[topic][2].Offset, int64(100))
+	require.Error(t, shards[2].Wait(), &outputs[2])
+	described, err := admin.ListTopics(ctx, topic)
+	require.NoError(t, err)
+	led := slices.IndexFunc(described[topic].Partitions.Sorted(), func(p kadm.PartitionDetail) bool { return int(p.Leader) != zone.Broker.ID })
+	awaitWriting(int32(led))
+	require.Less(t, endOffsets(t, c, topic)[int32(led)], int64(100))
+	c.Zones[described[topic].Partitions[int32(led)].Leader-1].Broker.Kill()
 	setQuota(kadm.AlterClientQuotaOp{Key: "producer_byte_rate", Remove: true})
 	for i := range 2 {
 		require.NoError(t, shards[i].Wait(), &outputs[i])

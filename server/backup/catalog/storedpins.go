@@ -33,12 +33,17 @@ func (p *Pins) Newest(topic TopicID, partition int32) *framev1.Pin {
 	return p.Of(topic, partition)
 }
 
-// LeaderRanks returns a function that gives the position of a partition's last leader among the brokers that lead a partition of a topic
-// that exists. A retired broker's pins stay forever, but take no position. The result is 0 for a partition without a pin.
+// LeaderRanks returns a function that gives the position of a partition's last leader among all last leaders. A retired broker's pins of
+// deleted topics stay forever, but take no position. The result is 0 for a partition without a pin.
 func (p *Pins) LeaderRanks() func(Partition) int {
+	var newestMs int64
+	for _, set := range p.sets {
+		newestMs = max(newestMs, set.GetReportedAtMs())
+	}
 	isLeader := map[int32]bool{}
 	for key, pin := range p.latest {
-		if pin.GetCopy() == nil && !p.deleted[key.topic] {
+		isRetired := newestMs-p.sets[p.authors[pin]].GetReportedAtMs() > LiveAge.Milliseconds()
+		if pin.GetCopy() == nil && (!isRetired || !p.deleted[key.topic]) {
 			isLeader[p.authors[pin]] = true
 		}
 	}
