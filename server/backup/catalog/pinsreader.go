@@ -2,8 +2,11 @@ package catalog
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/walbridge/walbridge/backends"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
@@ -12,23 +15,29 @@ import (
 // PinsReader reads a cluster's pins repeatedly. Each read lists the objects, but fetches and decodes only those that the previous read
 // has not used, because an object never changes. It is safe for concurrent use. Callers must not modify the pins.
 type PinsReader struct {
-	Store   Store
-	Cluster string
-
-	// reading makes a read wait for a running one, whose objects it then shares. The context of that one bounds the wait.
-	reading         sync.Mutex
+	store   Store
+	cluster string
+	// reading makes a read wait for a running one, whose objects it then shares.
+	reading         *semaphore.Weighted
 	latest, earlier decodedPins
+}
+
+// NewPinsReader returns a reader that has no objects yet.
+func NewPinsReader(store Store, cluster string) *PinsReader {
+	return &PinsReader{store: store, cluster: cluster, reading: semaphore.NewWeighted(1)}
 }
 
 // Read is like [ReadPins].
 func (r *PinsReader) Read(ctx context.Context) (*Pins, error) {
-	r.reading.Lock()
-	defer r.reading.Unlock()
-	listing, err := listPins(ctx, r.Store, r.Cluster)
+	if err := r.reading.Acquire(ctx, 1); err != nil {
+		return nil, fmt.Errorf("read retention pins: %w", err)
+	}
+	defer r.reading.Release(1)
+	listing, err := listPins(ctx, r.store, r.cluster)
 	if err != nil {
 		return nil, err
 	}
-	return listing.read(ctx, r.Store, &r.latest)
+	return listing.read(ctx, r.store, &r.latest)
 }
 
 // ReadHistory is like [ReadPinHistory].
@@ -37,7 +46,7 @@ func (r *PinsReader) ReadHistory(ctx context.Context, retention time.Duration) (
 	if err != nil {
 		return nil, err
 	}
-	earlier, err := latest.listing.olderThan(retention).read(ctx, r.Store, &r.earlier)
+	earlier, err := latest.listing.olderThan(retention).read(ctx, r.store, &r.earlier)
 	if err != nil {
 		return nil, err
 	}
