@@ -26,7 +26,6 @@ const smallSeed = 0
 type plan struct {
 	seed  uint64
 	kafka string
-	with  []ingredient
 
 	topics, buckets int
 	// isWide adds over 1,000 partitions.
@@ -68,10 +67,10 @@ var hostileDefaults = map[string]string{
 	"log.message.timestamp.before.max.ms": "3600000",
 }
 
-func newPlan(seed uint64, with []ingredient) plan {
+func newPlan(seed uint64) plan {
 	random := newRandom(seed, 0)
 	p := plan{
-		seed: seed, kafka: fixture.KafkaVersion(), with: with,
+		seed: seed, kafka: fixture.KafkaVersion(),
 		topics: 24, buckets: pick(random, 1, 3), isWide: seed%4 == 1, damage: pick(random, lostObjects, lostBucket),
 		upheavals:      []upheaval{brokerCrash, daemonOutage},
 		sourceDefaults: map[string]string{}, targetDefaults: map[string]string{},
@@ -96,35 +95,16 @@ func newPlan(seed uint64, with []ingredient) plan {
 	return p
 }
 
-// allows reports whether the history may have an ingredient.
-func (p plan) allows(i ingredient) bool { return slices.Contains(p.with, i) }
-
 // losesRecords reports whether the damage removes some records from all buckets.
 func (p plan) losesRecords() bool { return p.damage == lostObjects || p.buckets == 1 }
 
 // command returns the command that repeats the seed.
 func (p plan) command() string {
-	command := fmt.Sprintf("make drill SEEDS=%d KAFKA=%s", p.seed, p.kafka)
-	if len(p.with) > 0 {
-		command += " WITH=" + os.Getenv("WALBRIDGE_WITH")
-	}
-	return command
+	return fmt.Sprintf("make drill SEEDS=%d KAFKA=%s", p.seed, p.kafka)
 }
 
-// selectedPlans returns the plans for make's SEEDS and WITH.
+// selectedPlans returns the plans for make's SEEDS.
 func selectedPlans(t *testing.T) (plans []plan) {
-	known := slices.Sorted(maps.Keys(knownFaults))
-	var with []ingredient
-	for name := range strings.FieldsFuncSeq(os.Getenv("WALBRIDGE_WITH"), func(r rune) bool { return r == ',' }) {
-		if name == "all" {
-			with = append(with, known...)
-			continue
-		}
-		if !slices.Contains(known, ingredient(name)) {
-			t.Fatalf("WITH=%s: must be all, or some of these, separated by commas: %s", name, known)
-		}
-		with = append(with, ingredient(name))
-	}
 	seeds := cmp.Or(os.Getenv("WALBRIDGE_SEEDS"), fixture.Size(strconv.Itoa(smallSeed), "1-10"))
 	for part := range strings.SplitSeq(seeds, ",") {
 		from, to, isRange := strings.Cut(part, "-")
@@ -137,7 +117,7 @@ func selectedPlans(t *testing.T) (plans []plan) {
 			require.FailNow(t, "SEEDS="+seeds+": must be numbers up to 65535 and ascending ranges, such as 3,7-9")
 		}
 		for seed := first; seed <= last; seed++ {
-			plans = append(plans, newPlan(seed, with))
+			plans = append(plans, newPlan(seed))
 		}
 	}
 	return plans
