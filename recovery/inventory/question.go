@@ -94,9 +94,7 @@ func (s *search) result(q *question) Groups {
 			continue
 		}
 		groups.Known = append(groups.Known, a.groups[q.topic]...)
-		if groups.Time.IsZero() || a.time.Before(groups.Time) {
-			groups.Time = a.time
-		}
+		groups.Time = earliest(groups.Time, a.time)
 		omitted += a.omitted[q.topic]
 		if isStale(a.time, q.at) {
 			stale++

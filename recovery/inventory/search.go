@@ -58,7 +58,7 @@ func (s GroupSource) newSearch(isWanted func(group string) bool) *search {
 		search.coordinators[pin.GetPartition()] = pin
 		search.offsetsPartitions = max(search.offsetsPartitions, pin.GetPartitionCount())
 		if changes := pin.GetLeaderChanges(); len(changes) > 0 {
-			search.coordinatorsSince = earliest(search.coordinatorsSince, timeOf(changes[0].GetReportedAtMs()))
+			search.coordinatorsSince = earliest(search.coordinatorsSince, time.UnixMilli(changes[0].GetReportedAtMs()))
 		}
 	}
 	return search
@@ -72,20 +72,12 @@ func earliest(a, b time.Time) time.Time {
 	return a
 }
 
-// timeOf converts a time in Unix milliseconds, which may be unset.
-func timeOf(milliseconds int64) time.Time {
-	if milliseconds <= 0 {
-		return time.Time{}
-	}
-	return time.UnixMilli(milliseconds)
-}
-
 // askLast asks for a topic's last groups. The snapshots cover a topic only until it is deleted or deselected.
 func (s *search) askLast(topic catalog.TopicID) *question {
 	first := s.Pins.Newest(topic, 0)
 	var end time.Time
 	if !catalog.IsSelected(first) {
-		end = timeOf(first.GetSettings().GetSelectionChangedAtMs())
+		end = catalog.SelectionTime(first)
 	}
 	q := s.askAt(topic, earliest(end, s.deletedAt[topic]))
 	if !catalog.IsSelected(first) {
@@ -106,7 +98,7 @@ func (s *search) askAt(topic catalog.TopicID, at time.Time) *question {
 	q := &question{topic: topic, at: earliest(at, s.newest), until: at}
 	first := s.Pins.Newest(topic, 0)
 	if catalog.IsSelected(first) {
-		q.selectedAt = timeOf(first.GetSettings().GetSelectionChangedAtMs())
+		q.selectedAt = catalog.SelectionTime(first)
 	}
 	q.expect(max(s.offsetsPartitions, first.GetSettings().GetOffsetsPartitions()))
 	s.questions = append(s.questions, q)
@@ -154,11 +146,8 @@ func (s *search) runRound(ctx context.Context, round int) (err error) {
 	requests := map[groupstore.ID]*request{}
 	candidates := map[time.Time][]groupstore.Listed{}
 	for _, q := range s.questions {
-		var horizon time.Time // The first round hears every broker, because a later leader's snapshot can be the older one.
-		if round > 0 {
-			horizon = s.horizon(q)
-		}
-		if round > 0 && len(q.answers) == 0 || round >= precedingSnapshots && !s.hours[round-precedingSnapshots].Add(time.Hour).After(horizon) {
+		horizon, isOpen := s.horizonIn(round, q)
+		if !isOpen {
 			continue
 		}
 		if _, isListed := candidates[q.until]; !isListed {
@@ -182,6 +171,16 @@ func (s *search) runRound(ctx context.Context, round int) (err error) {
 		reads.Go(func() error { return s.read(ctx, r) })
 	}
 	return reads.Wait()
+}
+
+// horizonIn returns the time after which the snapshots of a round must have started for a question, and reports whether any can have.
+func (s *search) horizonIn(round int, q *question) (horizon time.Time, isOpen bool) {
+	if round == 0 { // It reads every broker's snapshot, because that of a later leader can be the older one.
+		return time.Time{}, true
+	}
+	horizon = s.horizon(q)
+	isHourTooOld := round >= precedingSnapshots && !s.hours[round-precedingSnapshots].Add(time.Hour).After(horizon)
+	return horizon, len(q.answers) > 0 && !isHourTooOld
 }
 
 // candidates returns each broker's snapshot for a round, among those that have started by a time, unless that is zero.

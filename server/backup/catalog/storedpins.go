@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
@@ -31,6 +32,11 @@ func (p *Pins) Newest(topic TopicID, partition int32) *framev1.Pin {
 		return later
 	}
 	return p.Of(topic, partition)
+}
+
+// SelectionTime returns when a topic was last selected or deselected, given the pin of its partition 0. It is zero if that is unknown.
+func SelectionTime(pin *framev1.Pin) time.Time {
+	return timeOf(pin.GetSettings().GetSelectionChangedAtMs())
 }
 
 // LeaderRanks returns a function that gives the position of a partition's last leader among all last leaders. A retired broker's pins of
