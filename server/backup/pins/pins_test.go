@@ -154,3 +154,14 @@ func TestACopyMayBeginOnlyOnceItsPinIsStored(t *testing.T) {
 	require.NoError(t, err)
 	require.Zero(t, k.Copies(), "the broker no longer leads the partition")
 }
+
+func TestChangedSettingsAreStoredAtOnce(t *testing.T) {
+	withRetention := func(retention string, highWatermark int64) map[pinState]bool {
+		report := leaderOf(1)
+		report.Partitions[0].HighWatermark = highWatermark
+		report.Partitions[0].Settings = &framev1.TopicSettings{Overrides: map[string]string{"retention.ms": retention, "segment.ms": "1"}}
+		return stateOf(report)
+	}
+	require.Equal(t, withRetention("1", 0), withRetention("1", 10))
+	require.NotEqual(t, withRetention("1", 0), withRetention("2", 0))
+}
