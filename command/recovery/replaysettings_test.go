@@ -254,6 +254,23 @@ func TestReplayFinishesTheTopicOfAnEarlierVersion(t *testing.T) {
 	require.Equal(t, map[string]string{"retention.ms": week}, s.targetOverrides())
 }
 
+// The cluster is lost during a replay into it, or before its next pins.
+func TestBackupOfAnUnfinishedTopic(t *testing.T) {
+	const marker = "9223372036854775806"
+	s := newInheritingScene(t)
+	s.pins.Partitions[0].Settings = settingsWith(
+		"max.compaction.lag.ms", marker, "retention.ms", marker, "message.timestamp.type", "CreateTime", "min.insync.replicas", "2")
+	report, text, err := s.replay()
+	require.NoError(t, err)
+	require.Equal(t, map[string]string{"retention.ms": "-1", "message.timestamp.type": "CreateTime", "min.insync.replicas": "2"}, s.targetOverrides())
+	var keys []string
+	for _, difference := range report.SettingDifferences {
+		keys = append(keys, difference.Key)
+	}
+	require.Equal(t, []string{"max.compaction.lag.ms", "message.timestamp.type", "retention.ms"}, keys)
+	require.Contains(t, text, "retention.ms is -1 instead of the old value in orders, because an earlier replay had not finished the topic")
+}
+
 func TestClusterRestrictsTheNewTopic(t *testing.T) {
 	newScene := func(t *testing.T) *replayScene {
 		t.Parallel()

@@ -68,6 +68,12 @@ func (t *Target) findDifferences(isDryRun bool) (differences []Difference) {
 	for _, key := range stored.GetOmittedKeys() {
 		reasons[key] = tooLongReason
 	}
+	for key := range stored.GetOverrides() {
+		if isUnfinished(stored.GetOverrides()) && isTemporary(key) {
+			delete(old, key)
+			reasons[key] = "an earlier replay had not finished the topic when its backup ended, so that value is unknown"
+		}
+	}
 	for _, conflict := range t.Configuration.Postponed {
 		if _, isPending := pending.Set[conflict.Key]; !isPending {
 			reasons[conflict.Key] = conflict.Reason

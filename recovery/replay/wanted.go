@@ -32,6 +32,12 @@ func (o Original) stored() *framev1.TopicSettings {
 	if o.Settings == nil {
 		return keepEverything
 	}
+	if isUnfinished(o.Settings.GetOverrides()) { // With the markers, the target would stay unfinished too.
+		overrides := maps.Clone(o.Settings.GetOverrides())
+		maps.DeleteFunc(overrides, func(_, value string) bool { return value == unfinishedMarker })
+		overrides[retentionMsKey] = "-1"
+		return &framev1.TopicSettings{Overrides: overrides, Defaults: o.Settings.GetDefaults()}
+	}
 	return o.Settings
 }
 
