@@ -5,6 +5,7 @@ import io.walbridge.agent.backup.BackupConfig;
 import io.walbridge.agent.broker.ListSyntax;
 import io.walbridge.agent.pipelining.ProducePipelining;
 import io.walbridge.agent.relay.RelayConfig;
+import io.walbridge.agent.upload.StorageConfig;
 import io.walbridge.agent.zones.Zones;
 import io.walbridge.proto.v1.FeatureStatus;
 import io.walbridge.proto.v1.FeatureStatus.State;
@@ -74,9 +75,11 @@ final class FeatureStates {
             }
             case BACKUP -> hasPatterns(properties.get(BackupConfig.TOPICS));
             case SYNC_BACKUP -> hasPatterns(properties.get(BackupConfig.SYNC_TOPICS));
-            // It is a part of the backup, whose failure needs no second report.
-            case GROUP_BACKUP ->
-                    (isEnabled(Feature.BACKUP, properties) || isEnabled(Feature.SYNC_BACKUP, properties)) && failure(Feature.BACKUP).isEmpty();
+            case GROUP_BACKUP -> {
+                boolean hasTopics = isEnabled(Feature.BACKUP, properties) || isEnabled(Feature.SYNC_BACKUP, properties);
+                // A failure of the backup needs no second report. A third-party storage manager cannot store groups.
+                yield hasTopics && failure(Feature.BACKUP).isEmpty() && new StorageConfig(properties).usesDaemon();
+            }
         };
     }
 
