@@ -332,7 +332,7 @@ func TestDeselectedTopicHasItsSettings(t *testing.T) {
 }
 
 func TestReplayWarnsOnceOfDeselectedTopics(t *testing.T) {
-	const warning = "WARNING: the later records of a deselected topic have no backup, and are not replayed: "
+	const warning = "WARNING: the later records and settings of a deselected topic have no backup, and are not replayed: "
 	for _, isDryRun := range []bool{true, false} {
 		s := newWorkingScene(t, "a")
 		s.pins.Partitions[0].BackedUp = false

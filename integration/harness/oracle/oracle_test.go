@@ -76,6 +76,12 @@ func (s *scene) compacts() {
 	s.topic.Settings()["cleanup.policy"], s.got.Settings["cleanup.policy"], s.topic.Readers = "compact", "compact", nil
 }
 
+func (s *scene) changesSettingsAfterDeselection() {
+	s.topic.IsDeselected, s.topic.Versions[0].Until = true, printed.Add(-time.Minute)
+	settings := map[string]string{"cleanup.policy": "delete", "retention.ms": "7200000"}
+	s.topic.Versions = append(s.topic.Versions, oracle.Version{Settings: settings, Partitions: 1})
+}
+
 func (s *scene) namesGap(first, last int64) {
 	s.recovery.ExitCode, s.recovery.Partitions[0].Missing = oracle.ExitAtRisk, []oracle.Gap{{First: first, Last: last}}
 }
@@ -141,6 +147,20 @@ func TestJudge(t *testing.T) {
 			s.got.Settings["retention.ms"] = "1"
 			s.print(t, `{"setting_differences": [{"key": "retention.ms", "topics": ["payments"]}]}`)
 		}, "without a word"},
+		{"unknown settings with exit code 0", func(s *scene) {
+			s.got.Settings["retention.ms"] = "-1"
+			s.recovery.Replay.SettingsUnknown = true
+		}, "without a word"},
+		{"unknown settings of an incomplete topic", func(s *scene) {
+			s.got.Settings["retention.ms"] = "-1"
+			s.recovery.Replay.SettingsUnknown = true
+			s.namesGap(18, 18)
+		}, ""},
+		{"earlier settings of a deselected topic", func(s *scene) { s.changesSettingsAfterDeselection() }, "without a word"},
+		{"earlier settings that are named as such", func(s *scene) {
+			s.changesSettingsAfterDeselection()
+			s.recovery.Replay.Deselected = true
+		}, ""},
 		{"fewer partitions", func(s *scene) { s.topic.Versions[0].Partitions = 2 }, "1 partitions instead of 2"},
 
 		{"a group repeats", func(s *scene) { s.got.Offsets["billing"][0] = 0 }, ""},

@@ -53,6 +53,9 @@ func (v Verdict) hasSupersededCommits() bool {
 // Replayed is what replay prints about a topic that it fills.
 type Replayed struct {
 	Topic, Error string
+	// Deselected says that the settings are from before a deselection, and SettingsUnknown that the backup has none.
+	Deselected      bool
+	SettingsUnknown bool `json:"settings_unknown"`
 	// SecondTopics have the records of replaced topics that had another number of partitions.
 	SecondTopics  []*Replayed `json:"second_topics"`
 	GroupsTime    time.Time   `json:"groups_time"`

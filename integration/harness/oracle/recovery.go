@@ -85,6 +85,12 @@ func (r *Recovery) judgeSettings(t *Topic, target *Replayed, got *View) []Violat
 	if had := versions[0].Partitions; len(got.Partitions) < had && !r.Blames(t) {
 		violations = append(violations, Violationf(ExitCodeIsTrue, "the topic has %d partitions instead of %d", len(got.Partitions), had))
 	}
+	if target.SettingsUnknown && r.Blames(t) {
+		return violations
+	}
+	if target.Deselected {
+		versions = t.Versions
+	}
 	var changes []string
 	for _, key := range slices.Sorted(maps.Keys(t.Settings())) {
 		isOld := slices.ContainsFunc(versions, func(v Version) bool { return v.Settings[key] == got.Settings[key] })
