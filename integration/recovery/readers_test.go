@@ -63,6 +63,7 @@ func TestNoGroupSkipsARecord(t *testing.T) {
 		guide := fixture.ReadFile(t, fixture.RepoPath(t, "docs/guides/replay.md"))
 		commands := regexp.MustCompile("(?s)```text\n(walbridge backup groups .*?)```").FindStringSubmatch(guide)[1]
 		runPrinted(t, zone, strings.NewReplacer(
+			"backup groups", "backup groups --config "+zone.Daemon.ConfigFile(),
 			"broker-1:9092", zone.Broker.Address(), "billing.csv", t.TempDir()+"/billing.csv", "2026-12-17T10:01:00Z", before.Format(time.RFC3339Nano),
 		).Replace(commands))
 		require.EqualValues(t, 100, committedOffset(t, old, "billing", "in"))
