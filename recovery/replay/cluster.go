@@ -44,32 +44,44 @@ type Cluster struct {
 	brokers int
 	// isDryRun makes the checks that need no change.
 	isDryRun bool
-	onWait   func(reason string)
+	// mu guards onWait and waits, and is held while onWait runs. A timer calls that, and can fire while the replay ends.
+	mu     sync.Mutex
+	onWait func(reason string)
 	// waits is the set of reasons that onWait has got.
-	waits sync.Map
+	waits map[string]bool
 	// defaults is the result of readDefaults.
 	defaults map[string]string
 }
 
 // NewCluster returns a cluster, which the caller must close. A dry run changes nothing. onWait gets the reason for a long wait,
-// once for each reason.
+// once for each reason. Its calls never overlap, and end before Close returns.
 func NewCluster(connect Connect, isDryRun bool, onWait func(reason string)) (*Cluster, error) {
 	client, err := connect()
 	if err != nil {
 		return nil, err
 	}
-	return &Cluster{connect: connect, client: client, admin: kadm.NewClient(client), isDryRun: isDryRun, onWait: onWait}, nil
+	return &Cluster{
+		connect: connect, client: client, admin: kadm.NewClient(client), isDryRun: isDryRun, onWait: onWait, waits: map[string]bool{},
+	}, nil
 }
 
 // announce passes the reason for a wait to onWait, unless it has done so before. It is safe for concurrent use.
 func (c *Cluster) announce(reason string) {
-	if _, isAnnounced := c.waits.LoadOrStore(reason, true); !isAnnounced {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.waits[reason] {
+		c.waits[reason] = true
 		c.onWait(reason)
 	}
 }
 
 // Close closes the connections to the cluster.
-func (c *Cluster) Close() { c.client.Close() }
+func (c *Cluster) Close() {
+	c.client.Close()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.onWait = func(string) {}
+}
 
 // Open looks up topics, which need not exist. It returns a target for each name. One that cannot be described has failed.
 func (c *Cluster) Open(ctx context.Context, names ...string) (map[string]*Target, error) {
