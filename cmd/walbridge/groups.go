@@ -20,8 +20,8 @@ func groupsCommand() *cobra.Command {
 		Short: "Print the offsets that a consumer group had within the last day",
 		Long: `Print the last offsets that the backup has of a group by some time, for the topics that exist and are
 selected. kafka-consumer-groups.sh --reset-offsets --from-file reads that output, and so undoes a reset or the
-deletion of the group. A partition without an offset gets 0. This needs no daemon or broker, and
-changes nothing.
+deletion of the group. A partition without an offset gets 0, and so does a topic in which the group has only
+later offsets. This needs no daemon or broker, and changes nothing.
 
 Exit code 3 means that the offsets of some topics are missing, or more than two minutes older than the time.`,
 		Example: `  walbridge backup groups --group billing --at 2026-12-17T10:00:00Z >billing.csv

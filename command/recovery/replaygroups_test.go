@@ -455,6 +455,30 @@ func TestGroupAtAnEarlierTime(t *testing.T) {
 	})
 }
 
+func TestGroupGetsZeroInALaterTopic(t *testing.T) {
+	inGroupsScene(t, "", func(t *testing.T, s *replayScene) {
+		later := s.addTopic("later", 2)
+		later.PartitionCount = 2
+		s.addTopic("unread", 3)
+		s.putSnapshot(s.billingAt(time.Hour, 7))
+		accident := s.billingAt(0, 10)
+		accident.Groups = append(accident.Groups, groupstoretest.Group("billing", [16]byte(later.GetTopicId()), 5))
+		s.putSnapshot(accident)
+		s.storePins()
+
+		group, err := s.job.Group(t.Context(), "billing", s.ago(59*time.Minute))
+		require.NoError(t, err)
+		require.Equal(t, []StoredOffset{{"later", 0, 0}, {"later", 1, 0}, {"orders", 0, 7}}, group.Offsets)
+		require.Empty(t, group.Unknown)
+		require.Contains(t, group.Note(), "only later offsets of it in later. They are printed as 0")
+
+		group, err = s.job.Group(t.Context(), "billing", s.ago(30*time.Minute))
+		require.NoError(t, err)
+		require.Contains(t, group.Unknown, "later")
+		require.Empty(t, group.LaterTopics, "the group may have had offsets there")
+	})
+}
+
 func TestReplaySaysThatItsAcksStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newWorkingScene(t, "a")
