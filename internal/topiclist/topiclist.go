@@ -24,7 +24,24 @@ func stripBrackets(list string) string {
 // Compile returns an expression that matches the whole names of the listed topics. It fails for Java syntax that RE2
 // lacks, such as lookahead.
 func Compile(list string) (*regexp.Regexp, error) {
-	patterns := separator.Split(stripBrackets(list), -1)
+	return compileWhole(separator.Split(stripBrackets(list), -1)...)
+}
+
+// CompileEach is like [Compile], but returns an expression for each pattern that is not empty.
+func CompileEach(list string) (map[string]*regexp.Regexp, error) {
+	compiled := map[string]*regexp.Regexp{}
+	for _, pattern := range separator.Split(stripBrackets(list), -1) {
+		expression, err := compileWhole(pattern)
+		if err != nil {
+			return nil, err
+		}
+		compiled[pattern] = expression
+	}
+	delete(compiled, "")
+	return compiled, nil
+}
+
+func compileWhole(patterns ...string) (*regexp.Regexp, error) {
 	alternatives := "(?:" + strings.Join(patterns, ")|(?:") + ")"
 	return regexp.Compile("^(?:" + alternatives + ")$")
 }
