@@ -49,6 +49,7 @@ func (c *Cluster) ReadReceipts(ctx context.Context, targets []*Target, rules Rec
 	}
 	err := forEach(ctx, existing, func(ctx context.Context, t *Target) error {
 		receipts, err := c.fetchReceipts(ctx, t)
+		t.keepReceipts(receipts)
 		for id, r := range receipts {
 			o := t.outputs[id]
 			isSame := r.Selection == o.selection() && (rules.Moment.IsZero() || rules.Moment.Equal(r.Origin.Moment))
@@ -67,6 +68,7 @@ func (c *Cluster) ReadReceipts(ctx context.Context, targets []*Target, rules Rec
 			partitions = append(partitions, fmt.Sprint(id))
 		}
 		if rules.IsVerdict && len(partitions) > 0 {
+			t.fail(t.OtherFlags()) // The first error counts.
 			t.fail(refusalf("no shard with these flags has written all of partition %s", human.List(partitions)))
 		}
 	}
