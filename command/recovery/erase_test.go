@@ -149,6 +149,10 @@ Searched the cluster kfake in s3://a, s3://b, s3://c (no archive is configured).
 		_, err = s.job.Replay(t.Context(), s.ReplayOptions)
 		require.ErrorContains(t, err, "no data found for topic orders")
 
+		text, err = s.erase()
+		require.NoError(t, err)
+		require.NotContains(t, text, "WARNING", "a repetition has the right name")
+
 		s.options.Topic = "misspelled"
 		text, err = s.erase()
 		require.NoError(t, err)

@@ -36,6 +36,9 @@ type Erasure struct {
 	OtherBackups         []OtherBackup `json:"other_backups,omitempty"`
 	IgnoredOtherClusters bool          `json:"ignored_other_clusters,omitempty"`
 	Error                string        `json:"error,omitempty"`
+
+	// knowsDeletedTopic reports whether a deleted topic had the name, which is then not misspelled.
+	knowsDeletedTopic bool
 }
 
 // ErasureRound counts the windows of one search. See [erase.Round].
@@ -123,8 +126,9 @@ func (e *Erasure) WriteText(w io.Writer) error {
 		verdict = "OK: the backup has no"
 	}
 	text := fmt.Sprintf("%s %s.\nSearched the cluster %s in %s.\n", verdict, e.scope(), e.ClusterID, e.Buckets)
-	if e.TopicID == "" && !slices.ContainsFunc(e.Rounds, func(r ErasureRound) bool { return r.WithRecords > 0 }) {
-		text += "WARNING: there was nothing to erase under this name. If you expected records, check the name with walbridge backup list.\n"
+	if e.TopicID == "" && !e.knowsDeletedTopic && !slices.ContainsFunc(e.Rounds, func(r ErasureRound) bool { return r.WithRecords > 0 }) {
+		text += "WARNING: there was nothing to erase under this name. Unless the topic was erased before, or its backup has expired, " +
+			"check the name with walbridge backup list.\n"
 	}
 	if e.Compacted {
 		text += "That includes all that the last copy of this compacted topic has replaced. A deleted or overwritten value stays in the " +

@@ -165,6 +165,9 @@ func (e *Eraser) IsCompacted() bool {
 	return catalog.IsCopied(e.witnesses.pins.Of(e.witnesses.goal.ID, 0))
 }
 
+// KnowsDeletedTopic reports whether the pins list a topic of the name as deleted. Call it after a successful Run.
+func (e *Eraser) KnowsDeletedTopic() bool { return len(e.witnesses.deletedTopics()) > 0 }
+
 // storeMarkers tells readers that the erased records are not lost.
 func (e *Eraser) storeMarkers(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
