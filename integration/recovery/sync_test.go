@@ -117,7 +117,6 @@ func TestSyncBackup(t *testing.T) {
 	})
 
 	t.Run("power loss warning", func(t *testing.T) { testFlushWarning(t, c, c.Zones[1]) })
-	t.Run("forged markers", func(t *testing.T) { testForgedMarkers(t, c, c.Zones[1]) })
 
 	t.Run("compacted topic", func(t *testing.T) {
 		other := c.Zones[1]
@@ -126,7 +125,8 @@ func TestSyncBackup(t *testing.T) {
 		awaitSyncStatus(t, other, 1)
 		require.NoError(t, other.Daemon.Pause())
 		acked := make(chan error, 1)
-		newClient(t, c).Produce(ctx, &kgo.Record{Topic: compactedTopic, Key: []byte("key")}, func(_ *kgo.Record, err error) { acked <- err })
+		record := &kgo.Record{Topic: compactedTopic, Key: []byte("key")}
+		newClient(t, c).Produce(ctx, record, func(_ *kgo.Record, err error) { acked <- err })
 		select {
 		case err := <-acked:
 			t.Errorf("the ack has not waited for the daemon: %v", err)
@@ -134,8 +134,12 @@ func TestSyncBackup(t *testing.T) {
 		case <-time.After(2 * time.Second):
 		}
 		require.NoError(t, other.Daemon.Resume())
+		fixture.Eventually(t, "the record is acknowledged", func(context.Context) error { return fixture.ErrorUnless(len(acked) > 0, "it waits") })
 		require.NoError(t, <-acked)
 	})
+
+	// This fences the broker for good.
+	t.Run("forged markers", func(t *testing.T) { testForgedMarkers(t, c, c.Zones[1]) })
 }
 
 // testFrozenBroker freezes a host, restores its broker on another one, and resumes the first with a produce request waiting.
