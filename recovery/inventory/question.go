@@ -94,7 +94,7 @@ func (s *search) result(q *question) Groups {
 			continue
 		}
 		groups.Known = append(groups.Known, a.groups[q.topic]...)
-		groups.Time = earliest(groups.Time, a.time)
+		groups.Time = Earlier(groups.Time, a.time)
 		omitted += a.omitted[q.topic]
 		if isStale(a.time, q.at) {
 			stale++

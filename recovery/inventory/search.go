@@ -58,14 +58,14 @@ func (s GroupSource) newSearch(isWanted func(group string) bool) *search {
 		search.coordinators[pin.GetPartition()] = pin
 		search.offsetsPartitions = max(search.offsetsPartitions, pin.GetPartitionCount())
 		if changes := pin.GetLeaderChanges(); len(changes) > 0 {
-			search.coordinatorsSince = earliest(search.coordinatorsSince, time.UnixMilli(changes[0].GetReportedAtMs()))
+			search.coordinatorsSince = Earlier(search.coordinatorsSince, time.UnixMilli(changes[0].GetReportedAtMs()))
 		}
 	}
 	return search
 }
 
-// earliest returns the earlier of two times. It ignores a zero time.
-func earliest(a, b time.Time) time.Time {
+// Earlier returns the earlier of two times. It ignores a zero time.
+func Earlier(a, b time.Time) time.Time {
 	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
 		return b
 	}
@@ -79,7 +79,7 @@ func (s *search) askLast(topic catalog.TopicID) *question {
 	if !catalog.IsSelected(first) {
 		end = catalog.SelectionTime(first)
 	}
-	q := s.askAt(topic, earliest(end, s.deletedAt[topic]))
+	q := s.askAt(topic, Earlier(end, s.deletedAt[topic]))
 	if !catalog.IsSelected(first) {
 		q.end = deselection
 	} else if s.Pins.IsDeleted(topic) {
@@ -95,7 +95,7 @@ func (s *search) askLast(topic catalog.TopicID) *question {
 
 // askAt asks for a topic's groups at a time. The zero time stands for the end of the backup.
 func (s *search) askAt(topic catalog.TopicID, at time.Time) *question {
-	q := &question{topic: topic, at: earliest(at, s.newest), until: at}
+	q := &question{topic: topic, at: Earlier(at, s.newest), until: at}
 	first := s.Pins.Newest(topic, 0)
 	if catalog.IsSelected(first) {
 		q.selectedAt = catalog.SelectionTime(first)
