@@ -156,7 +156,7 @@ final class CopySeries {
         if (!pending.hasBegun()) {
             return;
         }
-        long originalsEnd = own.originalsEnd(); // It is read first, because a cursor calls copyBelow before it passes a cleaned batch.
+        long originalsEnd = own.endOfOriginals(); // It is read first, because a cursor calls copyBelow before it passes a cleaned batch.
         if (originalsFrom.get() > pending.end()) {
             abandonPending("Kafka's cleaner has overtaken the upload of the records above it", nowNanos);
             return;

@@ -316,7 +316,7 @@ class CopyTest extends UploadTest {
                 write("c=1 c=2 a= d=1 |");
                 partition.clean(batch -> batch.baseOffset() == 2 || batch.baseOffset() == 4 ? null : batch);
             }
-            await(() -> status.registry().current().get(0).originalsEnd() == partition.end());
+            await(() -> status.registry().current().get(0).endOfOriginals() == partition.end());
         };
         start();
         Pin copy = awaitComplete();
