@@ -112,7 +112,7 @@ func (d *drill) recoverLoss(target *site, l loss) *oracle.Recovery {
 			d.report(l.occasion, t, oracle.Violationf(oracle.VerifyPredicts, "verify passes, but replay prints %+v", r.Verdicts(t)))
 		}
 		judgments = append(judgments, func() error {
-			if t.IsDeleted && len(r.Verdicts(t)) == 0 && r.Holds(t) { // Another topic had its name.
+			if (t.IsDeleted || r.OffersID(t)) && len(r.Verdicts(t)) == 0 && r.Holds(t) { // Another topic had its name.
 				return d.recoverAside(ctx, l.occasion+", by its ID", l.dir, target, t)
 			}
 			return d.judge(ctx, l.occasion, target, r, t, t.Name)

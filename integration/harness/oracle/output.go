@@ -118,6 +118,13 @@ func (o *Output) printedTime(t *Topic) time.Time {
 	return oldest
 }
 
+// OffersID reports whether the output fails because several topics had a name, and has the flags that replay this one.
+func (o *Output) OffersID(t *Topic) bool {
+	return slices.ContainsFunc(o.Losses, func(loss struct{ Partition, Reason string }) bool {
+		return loss.Partition == t.Name && strings.Contains(loss.Reason, "--topic-id="+t.ID)
+	})
+}
+
 // namesSetting reports whether the output says that a target differs from the old topic in a setting.
 func (o *Output) namesSetting(target *Replayed, key string) bool {
 	isKey := func(s struct{ Key string }) bool { return s.Key == key }
