@@ -98,7 +98,8 @@ func TestNoGroupSkipsARecord(t *testing.T) {
 		for group, metadata := range map[string]string{"streams": streamsMetadata, "linkedin": ""} {
 			fetched, err := c.Admin().FetchOffsets(ctx, group)
 			require.NoError(t, err)
-			require.Equal(t, offsetIn("jobs", 5, metadata), fetched.Offsets(), group)
+			require.EqualValues(t, 5, fetched["jobs"][0].At, group)
+			require.Equal(t, metadata, fetched["jobs"][0].Metadata, group)
 		}
 		require.Contains(t, out, "may contain old offsets: linkedin\n")
 
