@@ -235,7 +235,7 @@ func (f *timeFlag) Set(text string) error {
 	}
 	t, err := time.Parse(time.RFC3339, text)
 	if err != nil {
-		return errors.New("must be a time, such as 2026-12-17T10:00:00Z, or a duration before now, such as 30m")
+		return errors.New("must be a time, such as 2026-12-17T10:00:00Z, or a duration before now in s, m or h, such as 30m or 48h")
 	}
 	f.Time, f.isRelative = t, false
 	return nil
