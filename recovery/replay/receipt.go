@@ -17,6 +17,8 @@ type receipt struct {
 	Origin    Origin
 	// Scanned is the result of the scan, without the topic's name.
 	Scanned Scanned
+	// End follows the last offset that the partition's backup had, whatever the period was.
+	End int64
 	// Read describes the records that all groups have read, and Unread the others.
 	Read, Unread  storedStats
 	HasNewOffsets bool `json:",omitempty"`
@@ -80,12 +82,12 @@ func (o *output) selection() selection {
 func (o *output) newReceipt(origin Origin) *receipt {
 	p := o.sources[0]
 	r := &receipt{
-		Selection: o.selection(), Origin: origin, Scanned: p.result,
+		Selection: o.selection(), Origin: origin, Scanned: p.result, End: p.indexedEnd,
 		Read: p.committed[0].stored(), Unread: sumOf(p.committed[1:]).stored(), HasNewOffsets: o.hasNewOffsets(),
 	}
 	r.Scanned.Topic = ""
 	for _, group := range o.target.Groups {
-		if group.MaySkipRecords() || group.DropsMetadata || group.HasOmittedRecords {
+		if group.MaySkipRecords() || group.State == GroupDiffers || group.DropsMetadata || group.HasOmittedRecords {
 			r.Groups = append(r.Groups, *group)
 			r.Groups[len(r.Groups)-1].Offsets = nil
 		}
@@ -162,7 +164,7 @@ func (t *Target) addNotedGroups() {
 			group := t.Groups[i]
 			group.DropsMetadata = group.DropsMetadata || noted.DropsMetadata
 			group.HasOmittedRecords = group.HasOmittedRecords || noted.HasOmittedRecords
-			if noted.MaySkipRecords() {
+			if noted.MaySkipRecords() || (noted.State == GroupDiffers && group.State == GroupSet && len(group.Offsets) == 0) {
 				group.State, group.Error = noted.State, noted.Error
 			}
 		}

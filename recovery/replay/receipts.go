@@ -32,10 +32,40 @@ type ReceiptRules struct {
 	// AreRequired makes it an error if the receipts cannot be read.
 	AreRequired bool
 	// IsVerdict makes a target fail unless each partition has a receipt, so that no step reads or writes a record. Any other run ignores a
-	// receipt with a failure, and so gives that partition another try.
+	// receipt with a failure or with an earlier end, and so gives that partition another try.
 	IsVerdict bool
 	// Moment, unless it is zero, must be that of a receipt's origin.
 	Moment time.Time
+}
+
+// accepts reports whether a run uses the receipt of an output.
+func (rules ReceiptRules) accepts(o *output, r *receipt) bool {
+	if r.Selection != o.selection() || (!rules.Moment.IsZero() && !rules.Moment.Equal(r.Origin.Moment)) {
+		return false
+	}
+	if rules.IsVerdict { // The backup of a running cluster always grows, so the operator chooses a moment.
+		return !o.hasGrown() || !rules.Moment.IsZero()
+	}
+	return !o.hasGrown() && !r.hasFailed()
+}
+
+// hasGrown reports whether the backup has later offsets than when an earlier run wrote the output.
+func (o *output) hasGrown() bool { return o.earlier != nil && o.sources[0].indexedEnd > o.earlier.End }
+
+// lackOfReceipts returns the refusal of a verdict on a target, or nil if each partition has a receipt.
+func (t *Target) lackOfReceipts() error {
+	var partitions []string
+	for _, id := range t.LacksReceipts() {
+		if t.outputs[id].hasGrown() {
+			return refusalf("the backup of %s-%d has grown since its shard has run. "+
+				"If the old cluster is still running, pass the same --groups-at to each run", t.Name, id)
+		}
+		partitions = append(partitions, fmt.Sprint(id))
+	}
+	if len(partitions) == 0 {
+		return nil
+	}
+	return refusalf("no shard with these flags has written all of partition %s", human.List(partitions))
 }
 
 // ReadReceipts finds the partitions that earlier runs have written. No step reads their records again. It must precede the scan.
@@ -51,9 +81,7 @@ func (c *Cluster) ReadReceipts(ctx context.Context, targets []*Target, rules Rec
 		receipts, err := c.fetchReceipts(ctx, t)
 		t.keepReceipts(receipts)
 		for id, r := range receipts {
-			o := t.outputs[id]
-			isSame := r.Selection == o.selection() && (rules.Moment.IsZero() || rules.Moment.Equal(r.Origin.Moment))
-			if isSame && (rules.IsVerdict || !r.hasFailed()) {
+			if o := t.outputs[id]; rules.accepts(o, r) {
 				o.adopt(r)
 			}
 		}
@@ -62,14 +90,9 @@ func (c *Cluster) ReadReceipts(ctx context.Context, targets []*Target, rules Rec
 		}
 		return err
 	})
-	for _, t := range targets {
-		var partitions []string
-		for _, id := range t.LacksReceipts() {
-			partitions = append(partitions, fmt.Sprint(id))
-		}
-		if rules.IsVerdict && len(partitions) > 0 {
-			t.fail(t.OtherFlags()) // The first error counts.
-			t.fail(refusalf("no shard with these flags has written all of partition %s", human.List(partitions)))
+	if rules.IsVerdict {
+		for _, t := range targets {
+			t.fail(cmp.Or(t.OtherFlags(), t.lackOfReceipts()))
 		}
 	}
 	return err
@@ -129,8 +152,9 @@ func receiptsError(verb string, err error) error {
 	return fmt.Errorf("%s the receipts in the group %s: %w", verb, inventory.ReceiptsGroup, err)
 }
 
-// StoreReceipts states that the targets' partitions have all their records, and that the whole topics have, unless this is a shard.
-// originOf describes this run. A failure is the result, because the next run can store the receipts without writing a record.
+// StoreReceipts states that the targets' partitions have all their records, and that the whole topics have, unless the run has only
+// some partitions. originOf describes this run. A failure is the result, because the next run can store the receipts without writing
+// a record.
 func (c *Cluster) StoreReceipts(ctx context.Context, targets []*Target, areRequired bool, originOf func(*Target, int32) Origin) error {
 	if c.isDryRun {
 		return nil
@@ -155,13 +179,13 @@ func (c *Cluster) storeReceipts(ctx context.Context, t *Target, originOf func(*T
 	var offsets kadm.OffsetsList
 	for id, o := range t.outputs {
 		r := o.receipt()
-		if r != nil && (r.IsFinished || t.Original.IsShard) {
+		if r != nil && (r.IsFinished || t.Original.IsPartial) {
 			continue
 		}
 		if r == nil {
 			r = o.newReceipt(originOf(t, id))
 		}
-		r.IsFinished = !t.Original.IsShard
+		r.IsFinished = !t.Original.IsPartial
 		metadata, err := r.encode()
 		if err != nil {
 			return receiptsError("encode", err)
