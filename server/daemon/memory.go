@@ -17,6 +17,8 @@ const (
 	ballastBytes = 8 << 20
 	// baseMemory is the allowance for everything except the configured buffers, in bytes.
 	baseMemory = 160 << 20
+	// programMemory is the part of baseMemory that Go's limit does not count: the resident pages of the executable.
+	programMemory = 48 << 20
 	// hardLimitFactor leaves room for fragmentation: the hard limit also counts the memory that Go has mapped but does not use.
 	hardLimitFactor = 2
 )
@@ -49,7 +51,7 @@ func limitMemory(c *config.Config, isSupervised bool) error {
 		limit += gc.Memory
 	}
 	if os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(limit)
+		debug.SetMemoryLimit(limit - programMemory)
 	}
 	if !isSupervised {
 		return nil
