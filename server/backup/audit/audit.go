@@ -278,7 +278,7 @@ func (a *Auditor) findConfirmed(ctx context.Context, uploads map[catalog.Partiti
 	if err != nil || len(missing) == 0 {
 		return missing, err
 	}
-	stored, err := catalog.ReadPins(ctx, a.opts.Store, a.opts.ClusterID)
+	stored, err := catalog.NewPinsReader(a.opts.Store, a.opts.ClusterID, a.opts.BrokerID).Read(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -21,7 +21,7 @@ func (p *Pins) WithoutStale(reported map[Partition]*framev1.Pin) map[Partition]*
 		if pin.GetCopy() != nil {
 			source = sourceKeyOf(pin)
 		}
-		return p.deleted[partition.TopicID] || p.deleted[source.topic] || p.latest[source].GetLeaderEpoch() > pin.GetLeaderEpoch()
+		return p.deleted[partition.TopicID] || p.deleted[source.topic] || p.latest.at(source).leaderEpoch > pin.GetLeaderEpoch()
 	})
 	return current
 }
@@ -31,11 +31,11 @@ func (p *Pins) WithoutStale(reported map[Partition]*framev1.Pin) map[Partition]*
 func ReadBroker(ctx context.Context, store Store, cluster string, broker int32, reported map[Partition]*framev1.Pin) (*Catalog, error) {
 	c := New(cluster, store, func(p Partition) bool { return reported[p] != nil })
 	c.root, c.concurrency, c.OmitsLocations = Root(cluster, &broker), backgroundConcurrency, true
-	c.Pins = &Pins{latest: map[partitionKey]*framev1.Pin{}}
+	c.Pins = &Pins{latest: pinIndex{}}
 	for _, pin := range reported {
 		pin = proto.CloneOf(pin)
 		pin.Copy, pin.LacksCopySinceMs = nil, nil // The own sections and each copy get a verdict of their own.
-		c.Pins.latest[keyOfPin(pin)] = pin
+		c.Pins.latest[keyOfPin(pin)] = new(newStoredPin(pin))
 	}
 	return c, c.readWindows(ctx)
 }

@@ -51,17 +51,10 @@ func compareCopies(a, b *framev1.Pin) int {
 	)
 }
 
-// isLaterReport reports whether a pin, which may be nil, was reported after another pin of its partition. It compares no two clocks,
-// because only one broker leads in a leader epoch.
-func isLaterReport(pin, other *framev1.Pin) bool {
-	order := cmp.Or(cmp.Compare(pin.GetLeaderEpoch(), other.GetLeaderEpoch()), cmp.Compare(pin.GetReportedAtMs(), other.GetReportedAtMs()))
-	return pin != nil && order > 0
-}
-
 // copiesOf returns the latest pins of a partition's copies, newest first.
 func (p *Pins) copiesOf(source partitionKey) (pins []*framev1.Pin) {
 	for _, key := range p.copies[source] {
-		if pin := p.latest[key]; pin != nil {
+		if pin := p.latest.at(key).message; pin != nil {
 			pins = append(pins, pin)
 		}
 	}
@@ -85,7 +78,7 @@ func (p *Pins) SourceOf(stored Partition) Partition {
 func (p *Pins) ReleasableCopies() (pins []*framev1.Pin) {
 	for source, keys := range p.copies {
 		for _, key := range keys {
-			pin := p.latest[key]
+			pin := p.latest.at(key).message
 			if !p.deleted[key.topic] && (p.deleted[source.topic] || p.isReplaced(pin) || p.hasLeftTheLog(pin)) {
 				pins = append(pins, pin)
 			}
@@ -96,20 +89,20 @@ func (p *Pins) ReleasableCopies() (pins []*framev1.Pin) {
 
 // IsCopiedOver reports whether the latest leader's copy has replaced a section under a topic's own ID.
 func (p *Pins) IsCopiedOver(e *framev1.Entry) bool {
-	return isCopiedOver(p.Of(TopicID(e.GetTopicId()), e.GetPartition()), e)
+	return isCopiedOver(p.latest.at(partitionKey{TopicID(e.GetTopicId()), e.GetPartition()}), e)
 }
 
-// isCopiedOver applies a topic's own pin, which may be nil. Only that pin can tell, because a later copy may end below an earlier one, and
+// isCopiedOver applies a topic's own pin, which may be zero. Only that pin can tell, because a later copy may end below an earlier one, and
 // then needs the sections in between. So may the copy of a later leader.
-func isCopiedOver(own *framev1.Pin, e *framev1.Entry) bool {
-	return !TopicID(e.GetTopicId()).IsCopy() && e.GetLeaderEpoch() <= own.GetLeaderEpoch() && e.GetLastOffset() < own.GetCopiedBelow()
+func isCopiedOver(own storedPin, e *framev1.Entry) bool {
+	return !TopicID(e.GetTopicId()).IsCopy() && e.GetLeaderEpoch() <= own.leaderEpoch && e.GetLastOffset() < own.copiedBelow
 }
 
 // isReplaced reports whether a quorum of buckets has the pin of a later copy with everything that a copy has. The later copy of a log
 // that was truncated, or has started on an empty disk, has a lower high watermark.
 func (p *Pins) isReplaced(pin *framev1.Pin) bool {
 	return slices.ContainsFunc(p.copies[sourceKeyOf(pin)], func(key partitionKey) bool {
-		later := p.durable[key]
+		later := p.durable.at(key).message
 		return IsCompleteCopy(later) &&
 			compareCopies(later, pin) > 0 &&
 			later.GetHighWatermark() >= pin.GetHighWatermark() &&
@@ -121,8 +114,7 @@ func (p *Pins) isReplaced(pin *framev1.Pin) bool {
 // current copies together with the topic's own pin.
 func (p *Pins) hasLeftTheLog(pin *framev1.Pin) bool {
 	own := p.durable[sourceKeyOf(pin)]
-	logStart := own.GetLogStartOffset()
-	return isLaterReport(own, pin) && logStart > pin.GetLogStartOffset() && logStart >= pin.GetHighWatermark()
+	return own != nil && own.isLaterThan(pin) && own.logStartOffset > pin.GetLogStartOffset() && own.logStartOffset >= pin.GetHighWatermark()
 }
 
 // inherit returns a reported pin with what only the partition's stored pin, which may be nil, can show.

@@ -53,7 +53,7 @@ func readErasures(ctx context.Context, store Store, cluster string, pins *Pins) 
 			erased.topics[topic] = marker.GetTopicDeleted() && pins.IsDeleted(topic)
 			for partition, offset := range marker.GetLogStartOffsets() {
 				key := partitionKey{topic, int32(partition)}
-				erased.before[key] = min(offset, pins.latest[key].GetLogStartOffset())
+				erased.before[key] = min(offset, pins.latest.at(key).logStartOffset)
 			}
 			return err
 		})
@@ -98,7 +98,7 @@ func readLastIntactMarker(ctx context.Context, store Store, objects []backends.O
 
 // Named returns the latest pin of each partition of the topics that have or had a name, in no order. It omits their copies.
 func (p *Pins) Named(topic string) (pins []*framev1.Pin) {
-	for _, pin := range p.latest {
+	for pin := range p.All() {
 		if pin.GetTopic() == topic && pin.GetCopy() == nil {
 			pins = append(pins, pin)
 		}

@@ -3,7 +3,7 @@ package catalog
 import (
 	"context"
 	"fmt"
-	"sync"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -12,22 +12,40 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
 
-// PinsReader reads a cluster's pins repeatedly. Each read lists the objects, but fetches and decodes only those that the previous read
-// has not used, because an object never changes. It is safe for concurrent use. Callers must not modify the pins.
+// PinsReader reads a cluster's pins repeatedly, for one broker's daemon. Each read lists the objects, but fetches and decodes only those
+// that the previous read has not used, because an object never changes. Callers must not modify the pins.
+//
+// The messages of a large cluster's pins would not fit into a daemon's memory, so the reader drops most of those of other brokers. Its
+// pins retain the same sections as those of [ReadPins], and give its broker the same update. But [Pins.Of] may return nil for any partition.
 type PinsReader struct {
 	store   Store
 	cluster string
-	// reading makes a read wait for a running one, whose objects it then shares.
+	// needsAllOf reports whether all messages of a broker are kept.
+	needsAllOf func(broker int32) bool
+	// reading guards latest. A read waits for a running one, whose objects it then shares.
 	reading         *semaphore.Weighted
-	latest, earlier decodedPins
+	latest, earlier objectsByBroker
 }
+
+// objectsByBroker has the objects of each broker that a read has used.
+type objectsByBroker map[int32]latestPins
 
 // NewPinsReader returns a reader that has no objects yet.
-func NewPinsReader(store Store, cluster string) *PinsReader {
-	return &PinsReader{store: store, cluster: cluster, reading: semaphore.NewWeighted(1)}
+func NewPinsReader(store Store, cluster string, own int32) *PinsReader {
+	r := newCompleteReader(store, cluster)
+	r.needsAllOf = func(broker int32) bool { return broker == own }
+	return r
 }
 
-// Read is like [ReadPins].
+// newCompleteReader returns a reader that drops nothing.
+func newCompleteReader(store Store, cluster string) *PinsReader {
+	return &PinsReader{
+		store: store, cluster: cluster, needsAllOf: func(int32) bool { return true },
+		reading: semaphore.NewWeighted(1), latest: objectsByBroker{}, earlier: objectsByBroker{},
+	}
+}
+
+// Read reads the latest intact pins object of every broker. It is safe for concurrent use.
 func (r *PinsReader) Read(ctx context.Context) (*Pins, error) {
 	if err := r.reading.Acquire(ctx, 1); err != nil {
 		return nil, fmt.Errorf("read retention pins: %w", err)
@@ -37,50 +55,54 @@ func (r *PinsReader) Read(ctx context.Context) (*Pins, error) {
 	if err != nil {
 		return nil, err
 	}
-	return listing.read(ctx, r.store, &r.latest)
+	return r.readListed(ctx, listing, r.latest)
 }
 
-// ReadHistory is like [ReadPinHistory].
+// ReadHistory reads two pins objects of every broker. Only one goroutine may call it.
 func (r *PinsReader) ReadHistory(ctx context.Context, retention time.Duration) (*PinHistory, error) {
 	latest, err := r.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
-	earlier, err := latest.listing.olderThan(retention).read(ctx, r.store, &r.earlier)
+	earlier, err := r.readListed(ctx, latest.listing.olderThan(retention), r.earlier)
 	if err != nil {
 		return nil, err
 	}
 	return &PinHistory{Latest: *latest, earlier: *earlier, retention: retention}, nil
 }
 
-// decodedPins keeps one intact object of each broker: the last one that was read. The zero value is empty.
-type decodedPins struct {
-	mu       sync.Mutex
-	byBroker map[int32]decodedSet
-}
-
-type decodedSet struct {
+// pinsObject is a decoded pins object. The zero value stands for no object.
+type pinsObject struct {
 	object backends.Object
-	set    *framev1.PinSet
+	// set has only the pins whose messages are kept.
+	set  *framev1.PinSet
+	pins []storedPin
 }
 
-// read is like readPinSet, for an object of a broker.
-func (d *decodedPins) read(ctx context.Context, store Store, broker int32, object backends.Object) (*framev1.PinSet, error) {
-	d.mu.Lock()
-	last, isKnown := d.byBroker[broker]
-	d.mu.Unlock()
-	if isKnown && last.object == object {
-		return last.set, nil
+// readObject reads an object of a broker, unless it is a known one. Its errors are those of readPinSet.
+func (r *PinsReader) readObject(ctx context.Context, broker int32, object backends.Object, known latestPins) (pinsObject, error) {
+	for _, decoded := range []pinsObject{known.intact, known.durable} {
+		if decoded.object == object {
+			return decoded, nil
+		}
 	}
-	set, err := readPinSet(ctx, store, object)
+	set, err := readPinSet(ctx, r.store, object)
 	if err != nil {
-		return nil, err
+		return pinsObject{}, err
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.byBroker == nil {
-		d.byBroker = map[int32]decodedSet{}
+	pins := make([]storedPin, len(set.GetPartitions()))
+	for i, pin := range set.GetPartitions() {
+		pins[i] = newStoredPin(pin)
+		if !r.needsAllOf(broker) && !concernsOtherBrokers(pin) {
+			pins[i].message, set.Partitions[i] = nil, nil
+		}
 	}
-	d.byBroker[broker] = decodedSet{object, set}
-	return set, nil
+	set.Partitions = slices.DeleteFunc(set.Partitions, func(pin *framev1.Pin) bool { return pin == nil })
+	return pinsObject{object: object, set: set, pins: pins}, nil
+}
+
+// concernsOtherBrokers reports whether a pin is that of a copy, or has something that its partition's next leader inherits. Partition 0
+// has its topic's settings and selection.
+func concernsOtherBrokers(pin *framev1.Pin) bool {
+	return pin.GetCopy() != nil || pin.GetPartition() == 0 || pin.GetLacksCopySinceMs() != 0 || len(pin.GetLeaderChanges()) > 0
 }

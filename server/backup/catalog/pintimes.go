@@ -53,7 +53,7 @@ func (p *Pins) recordLeaderChanges(pins map[partitionKey]*framev1.Pin) {
 		if pin.GetTopic() != OffsetsTopic {
 			continue
 		}
-		changes := slices.DeleteFunc(slices.Clone(p.latest[key].GetLeaderChanges()), func(change *framev1.LeaderChange) bool {
+		changes := slices.DeleteFunc(slices.Clone(p.latest.at(key).message.GetLeaderChanges()), func(change *framev1.LeaderChange) bool {
 			return change.GetLeaderEpoch() > pin.GetLeaderEpoch()
 		})
 		if len(changes) == 0 || changes[len(changes)-1].GetLeaderEpoch() < pin.GetLeaderEpoch() {

@@ -33,7 +33,7 @@ func (p *Pins) SettingsOf(topic TopicID) (settings *framev1.TopicSettings, hasAl
 // It also records when each topic was selected or deselected. It replaces the pins that it changes.
 func (p *Pins) keepDeselectedSettings(pins map[partitionKey]*framev1.Pin) {
 	for key, pin := range pins {
-		stored, settings := p.latest[key], pin.GetSettings()
+		stored, settings := p.latest.at(key).message, pin.GetSettings()
 		if settings == nil && !IsSelected(pin) {
 			settings = stored.GetSettings()
 		}

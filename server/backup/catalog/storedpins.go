@@ -29,7 +29,7 @@ func (p *Pins) EachStored(ctx context.Context, store Store, visit func(*framev1.
 // Newest is like [Pins.Of], but ignores [Catalog.LeaderEpochs].
 func (p *Pins) Newest(topic TopicID, partition int32) *framev1.Pin {
 	if later := p.later[partitionKey{topic, partition}]; later != nil {
-		return later
+		return later.message
 	}
 	return p.Of(topic, partition)
 }
@@ -47,9 +47,9 @@ func (p *Pins) LeaderRanks() func(Partition) int {
 		newestMs = max(newestMs, set.GetReportedAtMs())
 	}
 	isLeader := map[int32]bool{}
-	for key, pin := range p.latest {
+	for pin := range p.All() {
 		isRetired := newestMs-p.sets[p.authors[pin]].GetReportedAtMs() > LiveAge.Milliseconds()
-		if pin.GetCopy() == nil && (!isRetired || !p.deleted[key.topic]) {
+		if pin.GetCopy() == nil && (!isRetired || !p.deleted[keyOfPin(pin).topic]) {
 			isLeader[p.authors[pin]] = true
 		}
 	}
