@@ -40,6 +40,7 @@ type groupsUse struct {
 
 // scaleGroupsPart compares a broker that backs up 500,000 offsets with the same broker after the topic's deselection.
 func scaleGroupsPart(t *trial) []Row {
+	const scans = 3
 	count := 5000
 	if quick {
 		count = 50
@@ -54,26 +55,33 @@ func scaleGroupsPart(t *trial) []Row {
 	b := groupsBed{bed}
 	b.createGroups(t, count)
 
-	// The first scans warm up the JVM. The measurement begins and ends with a snapshot, so it has exactly one scan and one pause.
+	// The first scans warm up the JVM. The measurement begins and ends with a snapshot, so it has as many scans as pauses.
 	b.commitWhile(t, b.untilSnapshots(2))
 	busy := new(machine).measureBusy(t)
-	ours := b.measure(t, b.untilSnapshots(1))
-	require.NoError(t, kafka.Configure(t.ctx, bed.Admin(), []kadm.AlterConfig{kafka.Setting(backupKey, "")}))
-	end := time.Now().Add(ours.elapsed)
+	ours := b.measure(t, b.untilSnapshots(scans))
+	// Deleting the dynamic property would restore the broker's static one.
+	require.NoError(t, kafka.Configure(t.ctx, bed.Admin(), []kadm.AlterConfig{kafka.Setting(backupKey, "none")}))
+	t.sleep(3 * time.Second) // The agent applies the setting.
+	end, snapshots := time.Now().Add(ours.elapsed), b.snapshots()
 	control := b.measure(t, func() bool { return time.Now().Before(end) })
+	require.Equal(t, snapshots, b.snapshots(), "the control must not scan")
 
 	conditions := fmt.Sprintf("%d offsets of %d groups", count*groupsPartitions, count)
+	commits := func(name string, q float64) Row {
+		return Row{
+			Name: name, Unit: "ms", Value: quantile(ours.commitMillis, q), Baseline: quantile(control.commitMillis, q),
+			Busy: busy(), Note: fmt.Sprintf("%s; %d commits", conditions, len(ours.commitMillis)),
+		}
+	}
 	return []Row{
 		{
 			Name: "scale.groups_cpu_percent", Unit: "% of a core", Value: ours.cpuPercent - control.cpuPercent, Busy: busy(),
 			Note: fmt.Sprintf("%s, a snapshot every %.0f s; the broker uses %.1f %%, and %.1f %% without a selected topic",
-				conditions, ours.elapsed.Seconds(), ours.cpuPercent, control.cpuPercent),
+				conditions, ours.elapsed.Seconds()/scans, ours.cpuPercent, control.cpuPercent),
 		},
 		{Name: "scale.groups_live_heap", Unit: "MB", Value: ours.liveHeapMB, Baseline: control.liveHeapMB, Busy: busy(), Note: conditions},
-		{
-			Name: "scale.groups_commit_p99", Unit: "ms", Value: quantile(ours.commitMillis, 0.99), Baseline: quantile(control.commitMillis, 0.99),
-			Busy: busy(), Note: fmt.Sprintf("%s; %d commits", conditions, len(ours.commitMillis)),
-		},
+		commits("scale.groups_commit_p50", 0.5),
+		commits("scale.groups_commit_p99", 0.99),
 	}
 }
 
@@ -96,15 +104,17 @@ func (b groupsBed) createGroups(t *trial, count int) {
 	require.NoError(t, running.Wait())
 }
 
-// untilSnapshots returns a function that is true until the first parts of some more snapshots are stored.
+// snapshots counts the snapshots whose first part is stored.
+func (b groupsBed) snapshots() int {
+	return len(slices.DeleteFunc(b.Buckets[0].Keys(), func(key string) bool {
+		return !strings.Contains(key, "/groups/") || !strings.HasSuffix(key, "-0")
+	}))
+}
+
+// untilSnapshots returns a function that is true until some more snapshots are stored.
 func (b groupsBed) untilSnapshots(count int) func() bool {
-	stored := func() int {
-		return len(slices.DeleteFunc(b.Buckets[0].Keys(), func(key string) bool {
-			return !strings.Contains(key, "/groups/") || !strings.HasSuffix(key, "-0")
-		}))
-	}
-	want := stored() + count
-	return func() bool { return stored() < want }
+	want := b.snapshots() + count
+	return func() bool { return b.snapshots() < want }
 }
 
 // commitWhile commits steadily, and returns the latencies in ms.
