@@ -124,6 +124,10 @@ func TestChoiceOfTheSnapshot(t *testing.T) {
 				s.Put(zone, first, []byte("corrupt"))
 			}
 		}},
+		"none from a clock that was a day ahead": {want: 5, prepare: func(s *replayScene) {
+			s.putSnapshot(s.billingAt(-day, 2))
+			s.putSnapshot(s.billingAt(0, 5))
+		}},
 		"none":                      {want: -1, unknown: "no snapshot of 1 partition", prepare: func(*replayScene) {}},
 		"one of two minutes ago":    {want: 4, prepare: func(s *replayScene) { s.putSnapshot(s.billingAt(120*second, 4)) }},
 		"an older one, which fails": {want: 4, unknown: "end as early as 2026-12-01T11:57:59Z", prepare: func(s *replayScene) { s.putSnapshot(s.billingAt(121*second, 4)) }},
@@ -310,6 +314,24 @@ func TestGroupsRepeatTheWorkWhoseResultsAreLost(t *testing.T) {
 		require.False(t, report.OK, "out may still lack records")
 		require.NotContains(t, text, "--groups-at")
 	})
+	for name, selectInput := range map[string]func(*replayScene){
+		"--topic": func(s *replayScene) { s.AllTopics = false },
+		"--match": func(s *replayScene) { s.match("orders") },
+	} {
+		inGroupsScene(t, "only the input, with "+name, func(t *testing.T, s *replayScene) {
+			loseAfter(s, 5*time.Minute)
+			selectInput(s)
+			report, text, err := s.replay()
+			require.NoError(t, err)
+			require.False(t, report.OK)
+			require.Contains(t, text, "POSSIBLE DATA LOSS: out-0: its backup ends at 2026-12-01T11:55:00Z")
+			require.Contains(t, text, "--groups-at=2026-12-01T11:55:00Z")
+
+			s.GroupsAt = s.ago(5 * time.Minute)
+			s.replayOK()
+			require.Equal(t, []int64{3, 1, 0, 2}, offsets(s))
+		})
+	}
 	inGroupsScene(t, "a time before the first snapshot", func(t *testing.T, s *replayScene) {
 		loseAfter(s, 0)
 		s.GroupsAt = s.ago(time.Hour)
@@ -319,6 +341,27 @@ func TestGroupsRepeatTheWorkWhoseResultsAreLost(t *testing.T) {
 		require.Contains(t, text, "no snapshot")
 		require.Equal(t, []int64{0, 0, 0, -1}, offsets(s))
 	})
+}
+
+func TestHigherOffsetInTheTarget(t *testing.T) {
+	s := newWorkingScene(t, "a b c")
+	s.commit("billing", 1, -1)
+	s.createTarget(1, nil)
+	moveToEnd := func() {
+		end := kadm.OffsetsList{{Topic: s.ToTopic, At: 3, LeaderEpoch: -1}}
+		require.NoError(t, kadm.NewClient(s.client).CommitAllOffsets(t.Context(), "billing", end.Offsets()))
+	}
+	moveToEnd()
+	s.replayOK()
+	require.Equal(t, "b c", s.unread("billing"), "the group cannot have read an empty topic")
+
+	moveToEnd()
+	report, text, err := s.replay()
+	require.NoError(t, err)
+	require.False(t, report.OK, "a consumer may have started at the end")
+	require.Empty(t, s.unread("billing"), "it may also have read the records")
+	require.Contains(t, text, "group billing has higher offsets already")
+	require.Contains(t, text, "orders,0,1")
 }
 
 func TestPartitionWithoutAnOffsetGetsZero(t *testing.T) {
@@ -376,7 +419,9 @@ func TestShareGroupGetsItsQueue(t *testing.T) {
 		progress.AddOffset("orders", 0, 6, -1)
 		_, err := kadm.NewClient(s.client).AlterShareGroupOffsets(t.Context(), "workers", progress)
 		require.NoError(t, err)
-		s.replayOK()
+		report, text, err := s.replay()
+		require.NoError(t, err)
+		require.False(t, report.OK, text)
 		require.EqualValues(t, 6, start(s))
 	})
 	for want, cause := range map[string]*kerr.Error{

@@ -179,14 +179,14 @@ func TestGroupRestartsWhereTheLogsDiverge(t *testing.T) {
 	require.Equal(t, []string{"", "b c", "b c"}, []string{s.unread("before"), s.unread("after"), s.unread("unknown")})
 }
 
-func TestReplayChangesNoOffsetOfAGroup(t *testing.T) {
+func TestGroupsThatAReplayDoesNotSet(t *testing.T) {
 	s := newWorkingScene(t, "a b c")
 	s.createTarget(1, nil)
 	for _, group := range []string{"new", "moved", "running", "$(denied)"} {
 		s.commit(group, 1, -1)
 	}
 	offsets := kadm.Offsets{}
-	offsets.AddOffset(s.ToTopic, 0, 2, -1)
+	offsets.AddOffset(s.ToTopic, 0, 0, -1)
 	require.NoError(t, kadm.NewClient(s.client).CommitAllOffsets(t.Context(), "moved", offsets))
 	failures := map[string]*kerr.Error{"running": kerr.UnknownMemberID, "$(denied)": kerr.GroupAuthorizationFailed}
 	s.cluster.ControlKey(kmsg.OffsetCommit.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
@@ -206,8 +206,8 @@ func TestReplayChangesNoOffsetOfAGroup(t *testing.T) {
 	report, text, err := s.replay()
 	require.NoError(t, err)
 	require.False(t, report.OK, "a running group may skip records")
-	require.Equal(t, []string{"b c", "c", "no offset"}, []string{s.unread("new"), s.unread("moved"), s.unread("running")})
-	require.Contains(t, text, "group moved has other offsets already")
+	require.Equal(t, []string{"b c", "a b c", "no offset"}, []string{s.unread("new"), s.unread("moved"), s.unread("running")})
+	require.Contains(t, text, "group moved has lower offsets already")
 	require.Contains(t, text, "group running is not set, because it is running")
 	require.Contains(t, text, `printf '%s\n' orders,0,1 >"$csv" && kafka-consumer-groups.sh  --group='$(denied)' --reset-offsets`)
 
@@ -523,6 +523,23 @@ func TestReplaceARecreatedTopic(t *testing.T) {
 		_, _, err = s.replay()
 		require.ErrorContains(t, err, "has other records")
 		require.NotContains(t, err.Error(), "--replace-topic-id", "that would repeat the old records")
+	})
+	t.Run("a group has read only the new topic", func(t *testing.T) {
+		t.Parallel()
+		s := newScene(t, 2, "x", "y")
+		id := s.cluster.TopicInfo(s.ToTopic).TopicID
+		s.snapshot.Groups = append(s.snapshot.Groups, groupstoretest.Group("newcomer", id, 1), groupstoretest.Group("billing", id, 2))
+		s.replayOK()
+		require.Equal(t, []string{"a b x y", "b x y"}, []string{s.unread("newcomer"), s.unread("billing")})
+	})
+	t.Run("the groups of the new topic are unknown", func(t *testing.T) {
+		t.Parallel()
+		s := newScene(t, 2, "x", "y")
+		s.snapshot.Topics = [][16]byte{catalogtest.TopicID}
+		report, text, err := s.replay()
+		require.NoError(t, err)
+		require.False(t, report.OK, text)
+		require.Contains(t, report.Replay.UnknownGroups, "no snapshot")
 	})
 	t.Run("the new topic changes the key that has blocked the deleted one", func(t *testing.T) {
 		t.Parallel()

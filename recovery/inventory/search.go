@@ -185,6 +185,9 @@ func (s *search) horizonIn(round int, q *question) (horizon time.Time, isOpen bo
 
 // candidates returns each broker's snapshot for a round, among those that have started by a time, unless that is zero.
 func (s *search) candidates(ctx context.Context, until time.Time, round int) (candidates []groupstore.Listed, _ error) {
+	if !s.newest.IsZero() { // A snapshot from a clock that was far ahead would otherwise hide all later ones.
+		until = Earlier(until, s.newest.Add(catalog.LiveAge))
+	}
 	isLater := func(t time.Time) bool { return !until.IsZero() && t.After(until) }
 	hours, position := s.hours, round
 	if round >= precedingSnapshots {
