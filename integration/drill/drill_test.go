@@ -69,6 +69,9 @@ func newRandom(seed, stream uint64) *rand.Rand { return rand.New(rand.NewPCG(see
 // live takes the source cluster through its history, and loses it several times on the way.
 func (d *drill) live() {
 	d.createCluster()
+	if d.plan.upgrades {
+		d.upgrade()
+	}
 	for _, u := range d.plan.upheavals {
 		d.runRound(u)
 	}
@@ -96,7 +99,7 @@ func (d *drill) sourceProperties() map[string]string {
 func (d *drill) createCluster() {
 	const widePartitions, wideTopics = 100, 10
 	ctx := d.t.Context()
-	d.source = d.startSite("source", testbed.Config{Brokers: 2, Kafka: kafka.Config{Properties: d.sourceProperties()}})
+	d.source = d.startSite("source", testbed.Config{Brokers: 2, Build: d.firstBuild(), Kafka: kafka.Config{Properties: d.sourceProperties()}})
 	d.writeConfig(d.bucketsDir)
 	require.NoError(d.t, d.source.selectTopics(ctx, allTopicsExcept()))
 	for i := range d.plan.topics {

@@ -36,14 +36,8 @@ func (l *life) undergoEvent(ctx context.Context) error {
 		return err
 	}
 	isSelected := !l.topic.IsDeselected
-	events := slices.DeleteFunc([]event{
-		{2, true, func(context.Context) error { return nil }},
-		{5, true, l.elect},
-		{2, true, l.replaceReplica},
-		{2, true, l.addPartitions},
-		{1, true, l.changeSetting},
-		{3, !l.isTiered, l.changePolicy},
-		{3, l.topic.Settings()["cleanup.policy"] != "compact", l.deleteRecords},
+	return l.undergoOneOf(ctx, append(l.routineEvents(), []event{
+		{3, l.canTrim(), l.deleteRecords},
 		{2, isSelected, l.sufferWrongRetention},
 		{2, !l.isSynchronous, l.toggleSelection},
 		{1, len(l.topic.Readers) > 0, l.abandonGroups},
@@ -51,11 +45,30 @@ func (l *life) undergoEvent(ctx context.Context) error {
 		{2, isSelected, l.reuseName},
 		{1, isSelected, l.deleteAndRecover},
 		{2, isSelected, l.deleteUnderProducer},
-	}, func(e event) bool { return !e.isPossible })
+	}...))
+}
 
+// routineEvents returns the events that are no accidents.
+func (l *life) routineEvents() []event {
+	return []event{
+		{2, true, func(context.Context) error { return nil }},
+		{5, true, l.elect},
+		{2, true, l.replaceReplica},
+		{2, true, l.addPartitions},
+		{1, true, l.changeSetting},
+		{3, !l.isTiered, l.changePolicy},
+	}
+}
+
+func (l *life) canTrim() bool { return l.topic.Settings()["cleanup.policy"] != "compact" }
+
+// undergoOneOf draws one of the possible events by its weight.
+func (l *life) undergoOneOf(ctx context.Context, events []event) error {
 	var tickets []event
 	for _, e := range events {
-		tickets = append(tickets, slices.Repeat([]event{e}, e.weight)...)
+		if e.isPossible {
+			tickets = append(tickets, slices.Repeat([]event{e}, e.weight)...)
+		}
 	}
 	return pick(l.random, tickets...).run(ctx)
 }

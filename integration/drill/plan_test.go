@@ -30,6 +30,8 @@ type plan struct {
 	topics, buckets int
 	// isWide adds over 1,000 partitions.
 	isWide bool
+	// upgrades begins the history with the build that defines storage format 1.
+	upgrades bool
 	// upheavals has one event of the whole cluster for each round after the first.
 	upheavals []upheaval
 	damage    damage
@@ -87,6 +89,7 @@ func newPlan(seed uint64) plan {
 	if seed%5 == 0 && seed != smallSeed && os.Getenv("WALBRIDGE_KAFKA") == "" {
 		p.kafka = kafka.Versions()[0]
 	}
+	p.upgrades = seed > 10 && seed%6 == 1
 	if seed == smallSeed {
 		p.topics, p.damage, p.upheavals = 12, lostObjects, []upheaval{brokerCrash}
 	}
@@ -105,7 +108,7 @@ func (p plan) command() string {
 
 // selectedPlans returns the plans for make's SEEDS.
 func selectedPlans(t *testing.T) (plans []plan) {
-	seeds := cmp.Or(os.Getenv("WALBRIDGE_SEEDS"), fixture.Size(strconv.Itoa(smallSeed), "1-10"))
+	seeds := cmp.Or(os.Getenv("WALBRIDGE_SEEDS"), fixture.Size(strconv.Itoa(smallSeed), "1-10,19"))
 	for part := range strings.SplitSeq(seeds, ",") {
 		from, to, isRange := strings.Cut(part, "-")
 		if !isRange {

@@ -152,9 +152,9 @@ RELEASE_STEPS += forks
 step-forks: brokers install-released
 	$(call go-step,./integration/recovery,TestForksAreRefused TestRebuiltCluster TestOneHistoryIsAccepted TestReplacementWithTrimmedMarks TestUpgradeToMarks)
 
-# Ten random histories, two of them on the oldest Kafka, whose recoveries are judged by what the applications get back.
+# Eleven random histories, whose recoveries are judged by what the applications get back. Two are on the oldest Kafka, and one upgrades.
 RELEASE_STEPS += drill
-step-drill: brokers install-upstream
+step-drill: brokers install-upstream install-released
 	$(call go-step,./integration/drill,TestDrill)
 
 # Compacted topics: a Streams application through a rolling restart and a lost cluster, a restore, accidents, an upgrade, and the simulator

@@ -21,6 +21,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends/latency"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
+	"github.com/walbridge/walbridge/integration/harness/artifact"
 	"github.com/walbridge/walbridge/integration/harness/daemon"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/netns"
@@ -78,6 +79,8 @@ type Config struct {
 	Minimal bool
 	// Stock leaves out the daemons and the agent.
 	Stock bool
+	// Build, if set, is an earlier build that runs until [daemon.Daemon.Upgrade] and [Zone.UpgradeAgent] replace it.
+	Build artifact.Build
 	// Upload selects the topics to upload, as comma-separated regular expressions. Default: none.
 	Upload string
 	// Prepare, if set, may change each zone's broker before it starts, with its daemon running.
@@ -142,6 +145,9 @@ func Start(ctx context.Context, cfg Config) (_ *Testbed, err error) {
 		agent, optionErr := upload.AgentOption()
 		if optionErr != nil {
 			return nil, optionErr
+		}
+		if cfg.Build.AgentJar != "" {
+			agent = "-javaagent:" + cfg.Build.AgentJar
 		}
 		for _, z := range t.Zones {
 			z.Broker.Options = []string{agent}

@@ -86,7 +86,7 @@ func (t *Testbed) startBucket(index int) (*s3test.Server, error) {
 
 // startDaemons starts the buckets and the daemons.
 func (t *Testbed) startDaemons(ctx context.Context) error {
-	cfg := daemon.Config{ClusterID: t.Cluster.ID, ZonesDir: t.cfg.ZonesDir, URLs: t.cfg.Buckets, Env: t.cfg.Env}
+	cfg := daemon.Config{ClusterID: t.Cluster.ID, ZonesDir: t.cfg.ZonesDir, URLs: t.cfg.Buckets, Env: t.cfg.Env, Binary: t.cfg.Build.Daemon}
 	for i := range t.cfg.Zones + t.cfg.BucketOnlyZones {
 		cfg.Zones = append(cfg.Zones, ZoneName(i))
 	}
@@ -238,6 +238,19 @@ func (z *Zone) Recover(ctx context.Context) error {
 			return err
 		}
 	}
+	return z.Broker.Start(ctx)
+}
+
+// UpgradeAgent restarts the broker with the current build of the agent.
+func (z *Zone) UpgradeAgent(ctx context.Context) error {
+	agent, err := upload.AgentOption()
+	if err != nil {
+		return err
+	}
+	if err := z.Broker.Stop(ctx); err != nil {
+		return err
+	}
+	z.Broker.Options = []string{agent}
 	return z.Broker.Start(ctx)
 }
 
