@@ -68,6 +68,25 @@ type Partition struct {
 	Records []Record
 	// LogStart is that of the last observation.
 	LogStart int64
+	// formerStarts has the log starts that Kafka has taken back. A killed broker forgets a DeleteRecords until it has checkpointed it.
+	formerStarts []formerStart
+}
+
+// formerStart is a log start, and the time at which a lower one was first seen.
+type formerStart struct {
+	offset int64
+	until  time.Time
+}
+
+// startSince returns the offset from which Kafka has had the records ever since a time.
+func (p *Partition) startSince(since time.Time) int64 {
+	start := p.LogStart
+	for _, former := range p.formerStarts {
+		if former.until.After(since) {
+			start = max(start, former.offset)
+		}
+	}
+	return start
 }
 
 // End returns the offset after the last record.
@@ -175,6 +194,9 @@ func (t *Topic) Observe(view *View) {
 	}
 	for i, log := range view.Partitions {
 		p := &t.Partitions[i]
+		if log.Start < p.LogStart {
+			p.formerStarts = append(p.formerStarts, formerStart{p.LogStart, view.Time})
+		}
 		p.LogStart = log.Start
 		reads := map[string]Read{}
 		for _, read := range log.Records {

@@ -82,6 +82,11 @@ func (s *scene) changesSettingsAfterDeselection() {
 	s.topic.Versions = append(s.topic.Versions, oracle.Version{Settings: settings, Partitions: 1})
 }
 
+// undeletes makes Kafka take back its deletion of the first two records.
+func (s *scene) undeletes(at time.Time) {
+	s.topic.Observe(&oracle.View{Time: at, Settings: s.topic.Settings(), Partitions: []oracle.Log{{Start: 10}}})
+}
+
 func (s *scene) namesGap(first, last int64) {
 	s.recovery.ExitCode, s.recovery.Partitions[0].Missing = oracle.ExitAtRisk, []oracle.Gap{{First: first, Last: last}}
 }
@@ -101,6 +106,8 @@ func TestJudge(t *testing.T) {
 		{"a lost verified record", func(s *scene) { s.topic.Verified = printed.Add(time.Hour) }, "2 of 6 records are missing"},
 		{"promises after damage", func(s *scene) { s.record(16).IsSynchronous = true; s.topic.ForgetPromises() }, ""},
 		{"an expired record", func(s *scene) { s.returns(); s.got.Time = printed.Add(2 * time.Hour) }, ""},
+		{"records that Kafka had again by the printed time", func(s *scene) { s.undeletes(printed.Add(-time.Second)) }, "2 of 6 records are missing"},
+		{"records that Kafka had again only later", func(s *scene) { s.undeletes(printed.Add(time.Second)) }, ""},
 		{"a repeat", func(s *scene) { s.returns(12, 13, 14, 14, 15) }, "is repeated or out of order"},
 		{"an aborted record", func(s *scene) { s.record(13).Committed = time.Time{} }, "was not committed"},
 		{"a foreign record", func(s *scene) { s.got.Partitions[0].Records[0].ID = "other" }, "was never in this partition"},

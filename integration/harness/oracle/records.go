@@ -23,6 +23,7 @@ func (r *Recovery) JudgeRecords(t *Topic, got *View) (violations []Violation) {
 		if verdict, isRead := verdicts[id]; isRead {
 			c.verdict = verdict
 		}
+		c.LogStart = partition.startSince(c.verdict.EvidenceTime)
 		if id < len(got.Partitions) {
 			c.got = got.Partitions[id].Records
 		}
