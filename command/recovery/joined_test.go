@@ -106,6 +106,13 @@ func TestACopyAndTheOwnSectionsAboveIt(t *testing.T) {
 				s.lead(2, "c=1 d=1", 0, 0, 1, 2)
 			},
 		},
+		"a lost record below the copy's high watermark, which the next leader has not reached": {
+			values: "b=1", problem: "offsets 2 to 2 are missing",
+			prepare: func(s *replayScene) {
+				s.putCopy(1, "_ b=1").HighWatermark = 3 // The cleaner has removed a=1 because of a=2.
+				s.lead(2, "", 0, 0, 1, 3)
+			},
+		},
 		"a later copy that ends lower": {values: "a=2 b=1 c=1", prepare: func(s *replayScene) {
 			s.pins.DeletedTopics = []*framev1.DeletedTopic{{TopicId: s.putCopy(1, "- - -").GetTopicId()}}
 			s.storeEarlierPins()
