@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 	"github.com/walbridge/walbridge/integration/harness/kafka"
 	"github.com/walbridge/walbridge/integration/harness/load"
 )
 
-// restoreSection is the section of the Kubernetes guide that TestKubernetesRestore follows.
+// restoreSection is the section of the Kubernetes guide that TestKubernetesRecovery follows first.
 const restoreSection = "Protect RF=1 topics"
 
 // replaceVolume deletes the volume of kafka-0 with its pod, which gets a second to stop. An empty volume takes its place.
@@ -36,16 +37,22 @@ kubectl wait pv/replacement --for 'jsonpath={.status.phase}=Bound' --timeout 3m
 rm -r "$path"
 kubectl wait pod/kafka-0 --for condition=Ready --timeout 5m`
 
-// TestKubernetesRestore creates a cluster with the example's init container, and deletes a broker's volume under load.
-func TestKubernetesRestore(t *testing.T) {
-	const topic, partitions = "orders", 3 // The guide selects this topic.
-	ctx := t.Context()
+// TestKubernetesRecovery creates a cluster with the example's init container, and recovers from two accidents in it.
+func TestKubernetesRecovery(t *testing.T) {
 	g := readGuide(t)
 	g.startBuckets(t)
 	g.runSection(t, restoreSection)
 	client := g.connect(t)
 	// The init containers have looked up the service before it had a pod, and the DNS server caches that answer for 30 seconds.
 	fixture.Eventually(t, "the service's name resolves", client.Ping)
+	t.Run("replay", func(t *testing.T) { g.testReplay(t, client) })
+	t.Run("restore", func(t *testing.T) { g.testRestore(t, client) })
+}
+
+// testRestore deletes a broker's volume under load.
+func (g *guide) testRestore(t *testing.T, client *kgo.Client) {
+	const topic, partitions = "orders", 3 // The guide selects this topic.
+	ctx := t.Context()
 	require.NoError(t, kafka.CreateTopic(ctx, client, topic, nil, []int32{0}, []int32{0}, []int32{0}))
 	producer, err := load.StartSteady(load.SteadyConfig{
 		Client: g.clientOptions(), Topic: topic, Partitions: partitions, Rate: 30, Burst: partitions, Bytes: 1000, Pipelined: true,

@@ -142,6 +142,7 @@ func (g *guide) connect(t *testing.T) *kgo.Client {
 func startGuide(t *testing.T) *guide {
 	g := readGuide(t)
 	delete(g.sections, restoreSection)
+	delete(g.sections, replaySection)
 	g.runSection(t, "Create an example cluster")
 	g.pods = g.brokerPods(t)
 	client := g.connect(t)

@@ -200,11 +200,11 @@ RELEASE_STEPS += systemd
 step-systemd: need-root ci-deps debian-mmdebstrap agent package-tools
 	$(call go-step,./integration/packaging,TestSystemd)
 
-# The steps of the Kubernetes guide and their undo, and the loss of a volume, on three nodes and JDK 21.
+# The steps of the Kubernetes guide and their undo, the Jobs of a replay, and the loss of a volume, on three nodes and JDK 21.
 # It needs 10 GB of memory and cgroup v1.
 RELEASE_STEPS += kubernetes
 step-kubernetes: need-root ci-deps debian-mmdebstrap agent package-tools install-kafka install-upstream
-	$(call go-step,./integration/packaging,TestKubernetesSteps TestKubernetesRestore)
+	$(call go-step,./integration/packaging,TestKubernetesSteps TestKubernetesRecovery)
 
 # The nightly steps are soak tests, or they take another Kafka version each day. RELEASING.md names those that gate a release.
 KAFKA_OF_THE_DAY = $(word $(shell echo $$(($$(date +%-j) % $(words $(KAFKAS)) + 1))),$(KAFKAS))
