@@ -30,6 +30,7 @@ func TestSystemd(t *testing.T) {
 		"supervision":       testSupervision,
 		"socket activation": testSocketActivation,
 		"restore at start":  testRestoreAtStart,
+		"shared replay":     testSharedReplay,
 		"upgrade and purge": testUpgradeAndPurge,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -210,7 +211,8 @@ type host struct{ *sandbox.Sandbox }
 func bootHost(t *testing.T) *host {
 	t.Helper()
 	deb := findFile(t, packages(t), "*.deb")
-	h := &host{sandbox.Start(t, sandbox.Config{Packages: []string{"systemd-sysv", "dbus", "curl"}, Init: []string{"/sbin/init"}})}
+	installed := []string{"systemd-sysv", "dbus", "curl", "openssh-server", "sudo"}
+	h := &host{sandbox.Start(t, sandbox.Config{Packages: installed, Init: []string{"/sbin/init"}})}
 	t.Cleanup(func() {
 		if t.Failed() {
 			_, _ = h.Try(context.Background(), "journalctl --sync; journalctl >/shared/journal.log")
