@@ -4,7 +4,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.walbridge.integration</groupId>
   <artifactId>frameworks</artifactId>
-  <version>4.1.1</version>
+  <version>4.4.0</version>
   <packaging>pom</packaging>
   <dependencies>
     <dependency>
