@@ -274,7 +274,7 @@ class CopyTest extends UploadTest {
         partition.holdsHighWatermark = true;
         write("a=2");
         start();
-        awaitWithDaemon(() -> storage.stored.size() == 2);
+        awaitWithDaemon(() -> storage.stored.size() == 2 && !pins(pin -> pin.hasCopy() && pin.hasUploaded()).isEmpty());
         Thread.sleep(200);
         assertEquals(0, copies().get(0).getCopy().getCompletedAtMs());
         partition.acknowledge(2);
