@@ -12,14 +12,18 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
 
+// daemonPinsConcurrency is a daemon's pinsConcurrency. With more, the decoding delays the other reads until they hedge to a second zone.
+const daemonPinsConcurrency = 4
+
 // PinsReader reads a cluster's pins repeatedly, for one broker's daemon. Each read lists the objects, but fetches and decodes only those
 // that the previous read has not used, because an object never changes. Callers must not modify the pins.
 //
 // The messages of a large cluster's pins would not fit into a daemon's memory, so the reader drops most of those of other brokers. Its
 // pins retain the same sections as those of [ReadPins], and give its broker the same update. But [Pins.Of] may return nil for any partition.
 type PinsReader struct {
-	store   Store
-	cluster string
+	store       Store
+	cluster     string
+	concurrency int
 	// needsAllOf reports whether all messages of a broker are kept.
 	needsAllOf func(broker int32) bool
 	// reading guards latest. A read waits for a running one, whose objects it then shares.
@@ -33,6 +37,7 @@ type objectsByBroker map[int32]latestPins
 // NewPinsReader returns a reader that has no objects yet.
 func NewPinsReader(store Store, cluster string, own int32) *PinsReader {
 	r := newCompleteReader(store, cluster)
+	r.concurrency = daemonPinsConcurrency
 	r.needsAllOf = func(broker int32) bool { return broker == own }
 	return r
 }
@@ -40,7 +45,7 @@ func NewPinsReader(store Store, cluster string, own int32) *PinsReader {
 // newCompleteReader returns a reader that drops nothing.
 func newCompleteReader(store Store, cluster string) *PinsReader {
 	return &PinsReader{
-		store: store, cluster: cluster, needsAllOf: func(int32) bool { return true },
+		store: store, cluster: cluster, concurrency: pinsConcurrency, needsAllOf: func(int32) bool { return true },
 		reading: semaphore.NewWeighted(1), latest: objectsByBroker{}, earlier: objectsByBroker{},
 	}
 }
