@@ -169,14 +169,16 @@ func (b *idleBed) configure(t *trial, settings map[string]string) {
 	}))
 }
 
-// measureUse returns a function that reports the CPU use since this call, without JIT compilation.
+// measureUse returns a function that reports the CPU use since this call, without JIT compilation and concurrent marking. One cycle of
+// that marking takes a third as much CPU time as the rest of a window, and hits only one of the clusters.
 func (b *idleBed) measureUse(t *trial) func() idleUse {
 	leader := b.Zones[0]
 	read := func() (broker, daemon time.Duration) {
 		if !b.isStock {
 			daemon = cpuTimeOf(t, leader.Daemon.PID())
 		}
-		return cpuTimeOf(t, leader.Broker.PID()) - compilerTime(t, leader.Broker.PID()), daemon
+		pid := leader.Broker.PID()
+		return cpuTimeOf(t, pid) - compilerTime(t, pid) - threadTime(t, "G1 Conc", pid), daemon
 	}
 	start := time.Now()
 	brokerBefore, daemonBefore := read()
