@@ -254,6 +254,30 @@ func TestReplayFinishesTheTopicOfAnEarlierVersion(t *testing.T) {
 	require.Equal(t, map[string]string{"retention.ms": week}, s.targetOverrides())
 }
 
+// A producer that starts after the replay must find the stored settings on every broker.
+func TestReplayAwaitsTheSettingsOnEachBroker(t *testing.T) {
+	const marker, laggingBroker = "max.compaction.lag.ms", 1
+	s := newWorkingScene(t, "a b")
+	_, _, err := s.cluster.AddNode(laggingBroker, 9093)
+	require.NoError(t, err)
+	var staleResponses atomic.Int32
+	staleResponses.Store(3)
+	s.cluster.ControlKey(kmsg.DescribeConfigs.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+		s.cluster.KeepControl()
+		topic := s.cluster.TopicInfo(r.(*kmsg.DescribeConfigsRequest).Resources[0].ResourceName)
+		if topic == nil || topic.Configs[marker] != nil || s.cluster.CurrentNode() != laggingBroker || staleResponses.Add(-1) < 0 {
+			return nil, nil, false
+		}
+		response := r.ResponseKind().(*kmsg.DescribeConfigsResponse)
+		response.Resources = []kmsg.DescribeConfigsResponseResource{{Configs: []kmsg.DescribeConfigsResponseResourceConfig{
+			{Name: marker, Value: new("9223372036854775806"), Source: kmsg.ConfigSourceDynamicTopicConfig},
+		}}}
+		return response, nil, true
+	})
+	s.replayOK()
+	require.Negative(t, staleResponses.Load(), "the replay has ended while a broker had the temporary settings")
+}
+
 // The cluster is lost during a replay into it, or before its next pins.
 func TestBackupOfAnUnfinishedTopic(t *testing.T) {
 	const marker = "9223372036854775806"

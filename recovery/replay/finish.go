@@ -9,8 +9,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-
-	"github.com/walbridge/walbridge/internal/sleep"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // expiryMargin is how long an unproven retention must keep every replayed record. A wrong one may be too short for records that were
@@ -77,7 +76,7 @@ func (t *Target) changesToOld(overrides map[string]string) Changes {
 	return changes
 }
 
-// apply alters a topic, and reads the inherited values that the deleted overrides had hidden.
+// apply alters a topic, and waits until every broker has the change. It reads the inherited values that the deleted overrides had hidden.
 func (c *Cluster) apply(ctx context.Context, t *Target, changes Changes) error {
 	if c.isDryRun {
 		return nil
@@ -85,19 +84,14 @@ func (c *Cluster) apply(ctx context.Context, t *Target, changes Changes) error {
 	if err := c.alter(ctx, t.Name, changes, false); err != nil {
 		return err
 	}
-	for {
-		s, err := c.describe(ctx, t.Name)
-		if err != nil {
-			return err
+	return c.awaitBrokers(ctx, func(ctx context.Context, broker *kgo.Broker) (bool, error) {
+		s, err := describeOn(ctx, broker, t.Name)
+		if err != nil || slices.ContainsFunc(changes.Delete, s.isOverridden) {
+			return false, err
 		}
-		if !slices.ContainsFunc(changes.Delete, s.isOverridden) {
-			maps.Copy(t.settings.inherited, s.inherited)
-			return nil
-		}
-		if err := sleep.For(ctx, pollInterval); err != nil {
-			return err
-		}
-	}
+		maps.Copy(t.settings.inherited, s.inherited)
+		return true, nil
+	})
 }
 
 // describeSettings sets t.Configuration from the topic's current settings.
