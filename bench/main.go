@@ -26,7 +26,7 @@ type group struct {
 var groups = slices.Concat([]group{
 	{"relay", relayGroup}, {"backup", backupGroup}, {"daemon", daemonGroup}, {"clients", clientsGroup}, {"gcs", gcsGroup},
 	{"core", coreGroup}, {"stall", stallGroup}, {"cpu", cpuGroup}, {"producers", producersGroup}, {"initial", initialGroup},
-	{"backup.gc", backupGCPart}, {"backup.years", backupYearsPart},
+	{"loss", lossGroup}, {"backup.gc", backupGCPart}, {"backup.years", backupYearsPart},
 }, scaleParts)
 
 // isSelected reports whether a value of -only selects the group. The relay's benchmarks include those of the backup.

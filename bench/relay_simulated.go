@@ -25,6 +25,7 @@ var tunedProducer = map[string]string{"batch.size": "262144", "linger.ms": "10"}
 // simulation is one simulated cluster. Its JSON form is the record Benchmark.Load of integration/simulator.
 type simulation struct {
 	Stock      bool `json:"stock"`
+	Regional   bool `json:"regional"`
 	Partitions int  `json:"partitions"`
 	// Rate is in bytes per second. With zero, the producer sends as fast as it can.
 	Rate           float64           `json:"rate"`
@@ -38,8 +39,8 @@ type simulation struct {
 
 // simulationResult is the record Benchmark.Result.
 type simulationResult struct {
-	Rate, ViaStore, ReplicaFetches float64
-	ProduceMs, EndToEndMs          []float64
+	Rate, ViaStore, ReplicaFetches      float64
+	ProduceMs, EndToEndMs, LossWindowMs []float64
 }
 
 // comparison is the same load with the relay and on stock Kafka.
@@ -48,10 +49,8 @@ type comparison struct{ relay, stock *simulation }
 // simulatedRows returns the latencies and the producer's ceilings, from real brokers and clients in virtual time.
 func simulatedRows(t *trial) []Row {
 	var all []*simulation
-	// add paces the uploads as the daemon would at the expected rate. A target of zero is the default.
 	add := func(s simulation, expectedRate float64, target time.Duration) *simulation {
-		plan := uploadPlan(s.Partitions, expectedRate, target)
-		s.IntervalMicros, s.ObjectBytes = plan.Interval.Microseconds(), plan.ObjectSize
+		s.pace(expectedRate, target)
 		if s.Producer == nil {
 			s.Producer = map[string]string{}
 		}
@@ -93,10 +92,20 @@ func simulatedRows(t *trial) []Row {
 	return rows
 }
 
-// uploadPlan returns the decision of the daemon's own policy for a leader with two followers, on S3 Express.
-func uploadPlan(partitions int, rate float64, target time.Duration) costmodel.Plan {
-	flows := scale.Workload{Brokers: 3, Partitions: partitions, Rate: rate}.Flows()
-	plan, _ := scale.Scenario{Target: target}.Policy().Forecast(costmodel.NewLoad(flows, 1), latency.Express.Medians)
+// pace paces the uploads as the daemon would at the expected rate. A target of zero is the default.
+func (s *simulation) pace(expectedRate float64, target time.Duration) {
+	plan := s.uploadPlan(expectedRate, target)
+	s.IntervalMicros, s.ObjectBytes = plan.Interval.Microseconds(), plan.ObjectSize
+}
+
+// uploadPlan returns the decision of the daemon's own policy for a leader with two followers.
+func (s *simulation) uploadPlan(rate float64, target time.Duration) costmodel.Plan {
+	profile := latency.Express
+	if s.Regional {
+		profile = latency.Standard
+	}
+	flows := scale.Workload{Brokers: 3, Partitions: s.Partitions, Rate: rate}.Flows()
+	plan, _ := scale.Scenario{Profile: profile, Target: target}.Policy().Forecast(costmodel.NewLoad(flows, 1), profile.Medians)
 	return plan
 }
 
@@ -151,7 +160,7 @@ func (c comparison) latencyRows(prefix, suffix string, latencies func(simulation
 // ceilingRow returns the throughput of a saturating producer. The trial fails if the daemon would have chosen another upload
 // interval at that rate than at the expected one.
 func (c comparison) ceilingRow(t *trial, name string) Row {
-	interval := uploadPlan(c.relay.Partitions, c.relay.result.Rate, 0).Interval
+	interval := c.relay.uploadPlan(c.relay.result.Rate, 0).Interval
 	assert.InEpsilon(t, c.relay.IntervalMicros, interval.Microseconds(), 0.1, "%s: the upload interval at %v", name, c.relay)
 	return c.row(name, "MB/s", megabytesPerSecond)
 }

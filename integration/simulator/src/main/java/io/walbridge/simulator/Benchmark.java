@@ -42,7 +42,7 @@ import java.util.concurrent.ExecutionException;
 
 /**
  * Measures one load on a new cluster, for bench/relay.go. Broker 1 leads every partition of one topic. A Java producer and a Java
- * consumer are in a follower's zone. With Walbridge, the topic is relayed through S3 Express, and the selector is enabled.
+ * consumer are in a follower's zone. With Walbridge, the topic is relayed, and the selector is enabled.
  */
 final class Benchmark {
     private static final String TOPIC = "events";
@@ -63,26 +63,30 @@ final class Benchmark {
     private final Launcher launcher = new Launcher(violations, LogCapture.install(violations, false));
     private final List<Double> produceMs = new ArrayList<>();
     private final List<Double> endToEndMs = new ArrayList<>();
+    private final LossWindows lossWindows = new LossWindows(REPLICAS.get(1));
     private long unacknowledgedBytes;
     private long acknowledgedBytes;
 
     /**
+     * @param regional whether the relay uses a regional bucket instead of S3 Express
      * @param rate in bytes per second, with random pauses between records; 0 for a producer that sends as fast as it can
      * @param producer the properties that differ from the defaults
      * @param intervalMicros the upload interval that the daemons request
      * @param objectBytes the object size that the daemons request
      */
-    record Load(boolean stock, int partitions, double rate, int seconds, Map<String, String> producer, int intervalMicros,
-            int objectBytes) {}
+    record Load(boolean stock, boolean regional, int partitions, double rate, int seconds, Map<String, String> producer,
+            int intervalMicros, int objectBytes) {}
 
     /**
      * @param rate the acknowledged bytes per second
      * @param produceMs the time from send to acknowledgement of each record
      * @param endToEndMs the time from send to the consumer's poll of each record; empty with a saturating producer
+     * @param lossWindowMs see {@link LossWindows#sample}
      * @param viaStore the share of the replicated bytes that followers read from the buckets
      * @param replicaFetches per second
      */
-    record Result(double rate, List<Double> produceMs, List<Double> endToEndMs, double viaStore, double replicaFetches) {}
+    record Result(double rate, List<Double> produceMs, List<Double> endToEndMs, List<Double> lossWindowMs, double viaStore,
+            double replicaFetches) {}
 
     Benchmark(Load load) {
         this.load = load;
@@ -96,6 +100,7 @@ final class Benchmark {
         ClusterSpec spec = clusterSpec();
         TopicCatalog topics = new TopicCatalog();
         Traffic traffic = new Traffic(spec, topics, violations);
+        traffic.observeResponses(lossWindows);
         Network.install(traffic);
         Scheduler.begin(0, new Node("supervisor"), crash -> violations.addNow(Invariant.NO_CRASH, crash));
         try {
@@ -120,7 +125,7 @@ final class Benchmark {
         }
         Map<String, String> configs = Map.of("min.insync.replicas", "2", Settings.TOPIC_RELAY_ENABLE, "true");
         TopicSpec topic = new TopicSpec(TOPIC, true, Collections.nCopies(load.partitions, REPLICAS), configs);
-        return new ClusterSpec(brokers, List.of(topic), StorageKind.EXPRESS, false);
+        return new ClusterSpec(brokers, List.of(topic), load.regional ? StorageKind.REGIONAL : StorageKind.EXPRESS, false);
     }
 
     private void start(Cluster cluster) throws ExecutionException, InterruptedException {
@@ -168,6 +173,9 @@ final class Benchmark {
             if (error != null && !Scheduler.node().isDead()) {
                 violations.addNow(Invariant.NO_CRASH, "a record failed with " + error);
             }
+            if (error == null) {
+                lossWindows.onAck(metadata);
+            }
             unacknowledgedBytes -= RECORD_BYTES;
             if (period.contains(VirtualTime.now())) {
                 acknowledgedBytes += RECORD_BYTES;
@@ -204,7 +212,7 @@ final class Benchmark {
             }
         }
         long fetches = traffic.fetches().stream().filter(fetch -> fetch.isFromFollower() && period.contains(fetch.time())).count();
-        return new Result((double) acknowledgedBytes / load.seconds, produceMs, endToEndMs, storedBytes / (storedBytes + inlineBytes),
-                (double) fetches / load.seconds);
+        return new Result((double) acknowledgedBytes / load.seconds, produceMs, endToEndMs, lossWindows.sample(period),
+                storedBytes / (storedBytes + inlineBytes), (double) fetches / load.seconds);
     }
 }

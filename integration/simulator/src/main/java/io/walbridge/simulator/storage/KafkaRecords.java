@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.simulator.storage;
 
+import org.apache.kafka.common.message.FetchResponseData;
 import org.apache.kafka.common.message.ProduceRequestData;
 
 import java.io.IOException;
 import java.lang.reflect.InvocationTargetException;
 import java.nio.ByteBuffer;
+import java.util.Optional;
 
 /** Calls Kafka's record classes by reflection, because Kafka 4.3 moved them to another package. */
 public final class KafkaRecords {
@@ -17,6 +19,22 @@ public final class KafkaRecords {
             return sizeOf(partition.getClass().getMethod("records").invoke(partition));
         } catch (ReflectiveOperationException e) {
             throw new LinkageError("cannot get a request's records", e);
+        }
+    }
+
+    /** Returns the offset after the last whole batch in one partition of a Fetch response, if it has one. */
+    public static Optional<Long> endOffset(FetchResponseData.PartitionData partition) {
+        try {
+            Object records = partition.getClass().getMethod("records").invoke(partition);
+            Long endOffset = null;
+            if (records != null) {
+                for (Object batch : (Iterable<?>) records.getClass().getMethod("batches").invoke(records)) {
+                    endOffset = (Long) batch.getClass().getMethod("lastOffset").invoke(batch) + 1;
+                }
+            }
+            return Optional.ofNullable(endOffset);
+        } catch (ReflectiveOperationException e) {
+            throw new LinkageError("cannot get a response's batches", e);
         }
     }
 

@@ -213,13 +213,26 @@ final class ConnectionParser implements Network.ConnectionObserver {
             for (Pointer pointer : pointers) {
                 if (pointer.getPartition() >= firstPartition && pointer.getPartition() < endPartition) {
                     stored += pointer.getSize();
+                    reportReplication(topic, topic.partitions().get(pointer.getPartition() - firstPartition),
+                            pointer.getBaseOffset() + pointer.getLastOffsetDelta() + 1);
                 }
+            }
+            for (var partition : topic.partitions()) {
+                KafkaRecords.endOffset(partition).ifPresent(endOffset -> reportReplication(topic, partition, endOffset));
             }
             firstPartition = endPartition;
             if (stored > 0) {
                 traffic.addTopicWithPointers(topic.topicId());
             }
             countReplication(traffic.topicName(topic.topicId()), inlineBytes(topic), stored);
+        }
+    }
+
+    private void reportReplication(FetchResponseData.FetchableTopicResponse topic, FetchResponseData.PartitionData partition,
+            long endOffset) {
+        String name = nameOf(topic);
+        if (name != null) {
+            traffic.responseObserver().onReplication(follower.id(), new TopicPartition(name, partition.partitionIndex()), endOffset);
         }
     }
 

@@ -44,6 +44,9 @@ public final class Traffic implements Network.Tap {
         default void onFetchResponse(int broker, Map<TopicPartition, Long> highWatermarks) {}
 
         default void onProduceResponse() {}
+
+        /** @param endOffset the offset after the records that a response has for a follower, inline or as a pointer */
+        default void onReplication(int follower, TopicPartition partition, long endOffset) {}
     }
 
     /** The key of the agent's accounting. The client id is empty for replication. */
