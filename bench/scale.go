@@ -5,6 +5,7 @@ package main
 var scaleParts = []group{
 	{"scale.recovery", scaleRecoveryPart},
 	{"scale.shards", scaleShardsPart},
+	{"scale.speedup", scaleSpeedupPart},
 	{"scale.initial", scaleInitialPart},
 	{"scale.fetch", scaleFetchPart},
 	{"scale.pins", scalePinsPart},
