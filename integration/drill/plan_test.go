@@ -108,7 +108,7 @@ func (p plan) command() string {
 
 // selectedPlans returns the plans for make's SEEDS.
 func selectedPlans(t *testing.T) (plans []plan) {
-	seeds := cmp.Or(os.Getenv("WALBRIDGE_SEEDS"), fixture.Size(strconv.Itoa(smallSeed), "1-10,19"))
+	seeds := cmp.Or(os.Getenv("WALBRIDGE_SEEDS"), fixture.Size(strconv.Itoa(smallSeed), "1-10"))
 	for part := range strings.SplitSeq(seeds, ",") {
 		from, to, isRange := strings.Cut(part, "-")
 		if !isRange {

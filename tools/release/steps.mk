@@ -152,9 +152,15 @@ RELEASE_STEPS += forks
 step-forks: brokers install-released
 	$(call go-step,./integration/recovery,TestForksAreRefused TestRebuiltCluster TestOneHistoryIsAccepted TestReplacementWithTrimmedMarks TestUpgradeToMarks)
 
-# Eleven random histories, whose recoveries are judged by what the applications get back. Two are on the oldest Kafka, and one upgrades.
+# Ten random histories, two of them on the oldest Kafka, whose recoveries are judged by what the applications get back.
 RELEASE_STEPS += drill
-step-drill: brokers install-upstream install-released
+step-drill: brokers install-upstream
+	$(call go-step,./integration/drill,TestDrill)
+
+# Three more histories, one of them on the oldest Kafka, which begin with the daemon and the agent of storage format 1.
+RELEASE_STEPS += drill-upgrade
+step-drill-upgrade: export WALBRIDGE_SEEDS := 13,19,25
+step-drill-upgrade: brokers install-upstream install-released
 	$(call go-step,./integration/drill,TestDrill)
 
 # Compacted topics: a Streams application through a rolling restart and a lost cluster, a restore, accidents, an upgrade, and the simulator
