@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -85,15 +86,17 @@ func TestReplayOfUnlikePartitions(t *testing.T) {
 	}
 }
 
-// Partition 1 has 168 bytes, of which 144 are unread. The oldest record, in partition 0, is read, and is 120 minutes old.
+// Partition 1 has 168 bytes, of which 144 are unread. The oldest record, in partition 0, is read, and is five minutes older
+// than any unread one.
 func TestRetentionOfUnlikePartitions(t *testing.T) {
+	age := fmt.Sprint(time.Since(minute(1)).Milliseconds()) // The records have aged since the first test began.
 	for name, test := range map[string]struct{ key, dayAgo, now, want string }{
 		"a proven size that keeps the unread records": {"retention.bytes", "150", "150", "150"},
 		"a proven size that does not":                 {"retention.bytes", "100", "100", "244"},
 		"a size that has changed":                     {"retention.bytes", "-1", "150", "318"},
-		"a proven age that keeps the unread records":  {"retention.ms", "7140000", "7140000", "7140000"},
+		"a proven age that keeps the unread records":  {"retention.ms", age, age, age},
 		"a proven age that does not":                  {"retention.ms", "6000000", "6000000", "172800000"},
-		"an age that has changed":                     {"retention.ms", week, "7140000", "172800000"},
+		"an age that has changed":                     {"retention.ms", week, age, "172800000"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newUnlikeScene(t)
