@@ -34,7 +34,7 @@ final class CopySeries {
     private final CopyScheduler scheduler;
     /** From this offset on, the upload under the topic's own id has omitted no batch because of the cleaner. */
     private final AtomicLong originalsFrom = new AtomicLong();
-    private volatile State state = State.UNUSED;
+    private volatile State state = new State(null, null, false);
     private volatile boolean isCompacted;
     private volatile boolean isReplacingLoss;
     /** As in {@link Pin}. Only {@link #describe} uses it. */
@@ -57,8 +57,6 @@ final class CopySeries {
      * @param needsCopy whether a new copy is needed, whatever the complete one covers
      */
     private record State(LogCopy complete, LogCopy pending, boolean needsCopy) {
-        static final State UNUSED = new State(null, null, false);
-
         Stream<LogCopy> copies() {
             return Stream.of(complete, pending).filter(Objects::nonNull);
         }

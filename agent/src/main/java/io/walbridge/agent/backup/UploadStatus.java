@@ -23,26 +23,9 @@ record UploadStatus(UploadRegistry registry, List<UploadEngine> engines) {
         return registry.current().stream().filter(upload -> upload.leader().isStillLeader());
     }
 
-    /** The active uploads that have something left to do. */
-    record Behind(List<PartitionBackup> uploads) {
-        long lagRecords() {
-            return uploads.stream().mapToLong(PartitionBackup::lag).sum();
-        }
-
-        /** Returns the sorted names of the partitions that cannot currently be restored from the backup. */
-        Stream<String> unrestorable() {
-            return uploads.stream().filter(upload -> !upload.isRestorable()).map(UploadStatus::name).sorted();
-        }
-
-        /** Returns the first rejected section of each cursor that has one. */
-        Stream<RejectedSection> rejectedSections() {
-            return uploads.stream().flatMap(upload -> upload.cursors().stream()).flatMap(UploadStatus::rejectedSection);
-        }
-    }
-
-    /** Visits every upload, so a report calls it once. */
-    Behind behind() {
-        return new Behind(registry.current().stream().filter(upload -> !upload.isCaughtUp() && upload.leader().isStillLeader()).toList());
+    /** Returns the active uploads that have something left to do. It is cheap for all others. */
+    private Stream<PartitionBackup> behind() {
+        return registry.current().stream().filter(upload -> !upload.isCaughtUp() && upload.leader().isStillLeader());
     }
 
     int partitions() {
@@ -54,7 +37,7 @@ record UploadStatus(UploadRegistry registry, List<UploadEngine> engines) {
     }
 
     long lagRecords() {
-        return behind().lagRecords();
+        return behind().mapToLong(PartitionBackup::lag).sum();
     }
 
     /** Returns the highest lag of any partition's new records. Each call is also a sample for the later ones. */
@@ -81,6 +64,19 @@ record UploadStatus(UploadRegistry registry, List<UploadEngine> engines) {
                 .mapToLong(PartitionBackup::storedEnd)
                 .findAny()
                 .orElse(NOT_UPLOADED);
+    }
+
+    /** Returns the sorted names of the partitions that cannot currently be restored from the backup. */
+    Stream<String> unrestorable() {
+        return behind()
+                .filter(upload -> !upload.isRestorable())
+                .map(UploadStatus::name)
+                .sorted();
+    }
+
+    /** Returns the first rejected section of each cursor that has one. */
+    Stream<RejectedSection> rejectedSections() {
+        return behind().flatMap(upload -> upload.cursors().stream()).flatMap(UploadStatus::rejectedSection);
     }
 
     private static Stream<RejectedSection> rejectedSection(UploadCursor cursor) {

@@ -122,17 +122,11 @@ final class PartitionIndex {
     private long startOffset;
     /** The deadline of all lower offsets has passed. */
     private long deadlineOffset;
-    // With these two fields, the fetch of an idle partition reads neither collection, each of which would be a cache miss.
-    /** The last of {@link #recentLogEnds}, or {@link #deadlineOffset} if there is none. */
-    private long knownLogEnd;
-    /** No run ends above this offset. */
-    private long runsEnd;
 
     /** @param startOffset where the upload of the partition starts */
     PartitionIndex(long startOffset) {
         this.startOffset = startOffset;
         this.deadlineOffset = startOffset;
-        this.knownLogEnd = startOffset;
     }
 
     /** Adds a run, and evicts the earlier runs that all in-sync followers have, or that have expired. */
@@ -146,7 +140,6 @@ final class PartitionIndex {
             runs.pollFirstEntry();
         }
         runs.put(run.from, run);
-        runsEnd = Math.max(runsEnd, run.to);
     }
 
     /**
@@ -155,14 +148,14 @@ final class PartitionIndex {
      * @return whether some deadlines have not passed yet
      */
     synchronized boolean updateDeadlines(long logEndOffset, long limitNanos, long now) {
+        long knownLogEnd = recentLogEnds.isEmpty() ? deadlineOffset : recentLogEnds.getLast().offset;
         if (logEndOffset > knownLogEnd) {
             recentLogEnds.add(new SeenLogEnd(logEndOffset, now));
-            knownLogEnd = logEndOffset;
         }
-        while (deadlineOffset < knownLogEnd && now - recentLogEnds.getFirst().seenAt >= limitNanos) {
+        while (!recentLogEnds.isEmpty() && now - recentLogEnds.getFirst().seenAt >= limitNanos) {
             deadlineOffset = recentLogEnds.removeFirst().offset;
         }
-        return deadlineOffset < knownLogEnd;
+        return !recentLogEnds.isEmpty();
     }
 
     /** Whether the deadline of all offsets below the given offset has passed. */
@@ -227,7 +220,7 @@ final class PartitionIndex {
 
     /** Returns the run that contains an offset, or null. */
     private Run findRun(long offset) {
-        Map.Entry<Long, Run> floor = offset < runsEnd ? runs.floorEntry(offset) : null;
+        Map.Entry<Long, Run> floor = runs.floorEntry(offset);
         if (floor == null || offset >= floor.getValue().to) {
             return null;
         }

@@ -74,12 +74,7 @@ final class UploadIndex implements RelayIndex, WorkerLoop.Step {
 
     private record FinishedUpload(List<Result> results, long finishedAt) {}
 
-    /** It has the bits of the topic id, so that a lookup reads one object less. Each fetch looks up all of its partitions twice. */
-    private record PartitionKey(long topicIdHigh, long topicIdLow, int partition) {
-        PartitionKey(Uuid topicId, int partition) {
-            this(topicId.getMostSignificantBits(), topicId.getLeastSignificantBits(), partition);
-        }
-
+    private record PartitionKey(Uuid topicId, int partition) {
         PartitionKey(LeaderPartition leader) {
             this(leader.id().topicId(), leader.id().partition());
         }
@@ -101,7 +96,6 @@ final class UploadIndex implements RelayIndex, WorkerLoop.Step {
     /** A partition that is being uploaded, in one leader epoch. */
     private final class TrackedPartition {
         final LeaderPartition leader;
-        final int leaderEpoch;
         final PartitionIndex index;
         /** The readers, by the follower's broker id. */
         final Map<Integer, Reader> readers = new ConcurrentHashMap<>();
@@ -113,7 +107,6 @@ final class UploadIndex implements RelayIndex, WorkerLoop.Step {
 
         TrackedPartition(LeaderPartition leader, long startOffset) {
             this.leader = leader;
-            this.leaderEpoch = leader.leaderEpoch();
             this.index = new PartitionIndex(startOffset);
         }
     }
@@ -155,7 +148,7 @@ final class UploadIndex implements RelayIndex, WorkerLoop.Step {
     Plan plan(int followerId, RemoteFetcher fetcher, Position position, int maxBytes, LongSupplier logEndOffset) {
         PartitionKey key = new PartitionKey(position.topicId(), position.partition());
         TrackedPartition partition = partitions.get(key);
-        if (partition == null || partition.leaderEpoch != position.leaderEpoch()) {
+        if (partition == null || partition.leader.leaderEpoch() != position.leaderEpoch()) {
             return null;
         }
         long now = nanoClock.getAsLong();

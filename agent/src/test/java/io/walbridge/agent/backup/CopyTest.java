@@ -504,7 +504,7 @@ class CopyTest extends UploadTest {
         write("a=1 b=1");
         partition.unreadableFrom = 1;
         start();
-        await(() -> status.behind().rejectedSections().findAny().isPresent());
+        await(() -> status.rejectedSections().findAny().isPresent());
         await(() -> partition.leader().highWatermark() == 1);
     }
 

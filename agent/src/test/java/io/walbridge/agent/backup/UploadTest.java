@@ -83,7 +83,7 @@ public abstract class UploadTest {
     }
 
     protected List<String> unrestorable() {
-        return status.behind().unrestorable().toList();
+        return status.unrestorable().toList();
     }
 
     void awaitUploaded(FakePartition partition) {

@@ -32,7 +32,7 @@ import java.util.function.Consumer;
  */
 public final class LeaderTraffic {
     /** How often the quiet topics are sampled too. A follower can fall behind without an append, if it truncates its log. */
-    private static final Duration QUIET_INTERVAL = Duration.ofSeconds(10);
+    private static final Duration LIST_INTERVAL = Duration.ofSeconds(10);
 
     private final LogHooks hooks;
     private final RelayHooks relay;
@@ -44,7 +44,7 @@ public final class LeaderTraffic {
     private List<Topic> topics = List.of();
     /** What {@link #topics} was computed from, or null. */
     private Origin origin;
-    private long resampledAtNanos;
+    private long listedAtNanos;
 
     /** The number of applied metadata deltas, Kafka's TopicsImage and ConfigurationsImage, and the rules. */
     private record Origin(long deltas, Object topicsImage, Object configsImage, Rules rules) {
@@ -150,13 +150,10 @@ public final class LeaderTraffic {
         Object image = (Object) hooks.image.invokeExact(metadataCache);
         Origin current = new Origin(deltas, (Object) hooks.topics.invokeExact(image), (Object) hooks.configs.invokeExact(image), rules);
         long nowNanos = System.nanoTime();
-        if (!current.isSame(origin)) {
+        if (!current.isSame(origin) || nowNanos - listedAtNanos >= LIST_INTERVAL.toNanos()) {
             topics = listTopics(current);
             origin = current;
-            resampledAtNanos = nowNanos;
-        } else if (nowNanos - resampledAtNanos >= QUIET_INTERVAL.toNanos()) {
-            topics.forEach(topic -> topic.quietSample = null);
-            resampledAtNanos = nowNanos;
+            listedAtNanos = nowNanos;
         }
     }
 
