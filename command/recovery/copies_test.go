@@ -110,8 +110,10 @@ func TestATableWithoutSettingsDoesNotExpire(t *testing.T) {
 	s.putCopy(1, "a=1 b=1")
 	s.pins.Partitions[0].Settings = nil
 
-	text := s.replayOK()
+	report, text, err := s.replay()
 
+	require.NoError(t, err)
+	require.False(t, report.OK)
 	require.Equal(t, map[string]string{"retention.ms": "-1"}, s.targetOverrides())
 	require.Contains(t, text, "no replayed record expires by age")
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/walbridge/walbridge/internal/usage"
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 	"github.com/walbridge/walbridge/recovery/replay"
+	"github.com/walbridge/walbridge/server/backup/groupstore/groupstoretest"
 )
 
 var kafkaDefaults = map[string]string{
@@ -452,5 +453,41 @@ func TestRecentlyChangedRetentionIsNotProven(t *testing.T) {
 		earlier := &framev1.TopicSettings{Defaults: before}
 		require.True(t, replay.HaveSameRetention(earlier, settingsWith("retention.ms", week, "retention.bytes", "-1", "cleanup.policy", "delete")))
 		require.False(t, replay.HaveSameRetention(earlier, &framev1.TopicSettings{Defaults: before, Overrides: map[string]string{key: value}}), key)
+	}
+}
+
+// The first partition's leader can crash before it has stored a new topic's settings, and the topic be deselected before the next one has.
+func TestTopicWithoutStoredSettingsFails(t *testing.T) {
+	const loss = "POSSIBLE DATA LOSS: audit: the backup lacks its settings"
+	for name, change := range map[string]func(*replayScene, *framev1.Pin){
+		"selected":   func(*replayScene, *framev1.Pin) {},
+		"deselected": func(_ *replayScene, pin *framev1.Pin) { pin.BackedUp = false },
+		"deleted": func(s *replayScene, pin *framev1.Pin) {
+			s.pins.DeletedTopics = []*framev1.DeletedTopic{{TopicId: pin.GetTopicId()}}
+		},
+		"storage format 1": func(s *replayScene, _ *framev1.Pin) { s.pins.TopicDefaults = nil },
+	} {
+		inGroupsScene(t, name, func(t *testing.T, s *replayScene) {
+			s.snapshot = &groupstoretest.Snapshot{Broker: 1}
+			pin := s.addTopic("audit", 2, "b")
+			pin.Settings = nil
+			change(s, pin)
+
+			text, err := s.verify()
+			if pin.GetBackedUp() && s.pins.DeletedTopics == nil {
+				require.ErrorIs(t, err, ErrAtRisk)
+				require.Contains(t, text, "UNKNOWN SETTINGS: audit")
+			} else {
+				require.NoError(t, err, text)
+			}
+			s.replayOK() // The other topic is not affected.
+
+			s.Topic, s.ToTopic = "audit", "audit"
+			report, text, err := s.replay()
+			require.NoError(t, err)
+			require.False(t, report.OK)
+			require.Contains(t, text, loss)
+			require.Equal(t, "b", s.targetValues())
+		})
 	}
 }

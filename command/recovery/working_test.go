@@ -34,6 +34,7 @@ const week = "604800000"
 func newWorkingScene(t *testing.T, log string) *replayScene {
 	s := newReplayScene(t, log)
 	s.pins.Partitions[0].Settings = settingsWith("retention.ms", week)
+	s.pins.TopicDefaults = map[string]string{"min.insync.replicas": "1"}
 	s.pins.Partitions = append(s.pins.Partitions, &framev1.Pin{
 		TopicId: bytes.Repeat([]byte{9}, 16), Topic: "__consumer_offsets", PartitionCount: 1, ReportedAtMs: s.Opened.UnixMilli(),
 	})

@@ -163,6 +163,16 @@ func TestJudge(t *testing.T) {
 			s.recovery.Replay.SettingsUnknown = true
 			s.namesGap(18, 18)
 		}, ""},
+		{"unknown settings that are a loss", func(s *scene) {
+			s.got.Settings["retention.ms"] = "-1"
+			s.recovery.Replay.SettingsUnknown = true
+			s.print(t, `{"losses": [{"partition": "orders", "reason": "the backup lacks its settings"}]}`)
+		}, ""},
+		{"unknown settings beside another topic's loss", func(s *scene) {
+			s.got.Settings["retention.ms"] = "-1"
+			s.recovery.Replay.SettingsUnknown = true
+			s.print(t, `{"losses": [{"partition": "payments", "reason": "the backup lacks its settings"}]}`)
+		}, "without a word"},
 		{"earlier settings of a deselected topic", func(s *scene) { s.changesSettingsAfterDeselection() }, "without a word"},
 		{"earlier settings that are named as such", func(s *scene) {
 			s.changesSettingsAfterDeselection()

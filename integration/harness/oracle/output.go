@@ -119,9 +119,12 @@ func (o *Output) printedTime(t *Topic) time.Time {
 }
 
 // OffersID reports whether the output fails because several topics had a name, and has the flags that replay this one.
-func (o *Output) OffersID(t *Topic) bool {
+func (o *Output) OffersID(t *Topic) bool { return o.hasLoss(t, "--topic-id="+t.ID) }
+
+// hasLoss reports whether the output fails for a topic's name, with a reason that contains some text.
+func (o *Output) hasLoss(t *Topic, text string) bool {
 	return slices.ContainsFunc(o.Losses, func(loss struct{ Partition, Reason string }) bool {
-		return loss.Partition == t.Name && strings.Contains(loss.Reason, "--topic-id="+t.ID)
+		return loss.Partition == t.Name && strings.Contains(loss.Reason, text)
 	})
 }
 

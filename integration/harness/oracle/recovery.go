@@ -85,7 +85,7 @@ func (r *Recovery) judgeSettings(t *Topic, target *Replayed, got *View) []Violat
 	if had := versions[0].Partitions; len(got.Partitions) < had && !r.Blames(t) {
 		violations = append(violations, Violationf(ExitCodeIsTrue, "the topic has %d partitions instead of %d", len(got.Partitions), had))
 	}
-	if target.SettingsUnknown && r.Blames(t) {
+	if target.SettingsUnknown && (r.Blames(t) || r.hasLoss(t, "lacks its settings")) {
 		return violations
 	}
 	if target.Deselected {

@@ -29,6 +29,17 @@ func (p *Pins) SettingsOf(topic TopicID) (settings *framev1.TopicSettings, hasAl
 	return settings, len(ofBroker) > 0
 }
 
+// HasSettings reports whether any broker has stored settings. The earliest builds stored none.
+func (p *Pins) HasSettings() bool {
+	hasSettings := func(pin *framev1.Pin) bool { return pin.GetSettings() != nil }
+	for _, set := range p.sets {
+		if len(set.GetTopicDefaults()) > 0 || slices.ContainsFunc(set.GetPartitions(), hasSettings) {
+			return true
+		}
+	}
+	return false
+}
+
 // keepDeselectedSettings adds to a broker's new pins the last stored settings of deselected topics, whose records stay in the backup.
 // It also records when each topic was selected or deselected. It replaces the pins that it changes.
 func (p *Pins) keepDeselectedSettings(pins map[partitionKey]*framev1.Pin) {
