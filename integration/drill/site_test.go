@@ -171,20 +171,44 @@ func (s *site) view(ctx context.Context, topic string, condition func(*oracle.Vi
 	return view, err
 }
 
+// readSettings fails while the brokers disagree. One that lags would otherwise undo a change that the ledger has seen.
+func (s *site) readSettings(ctx context.Context, topic string) (agreed map[string]string, err error) {
+	brokers, err := s.Admin().ListBrokers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	request := kmsg.NewPtrDescribeConfigsRequest()
+	request.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic}}
+	for _, id := range brokers.NodeIDs() {
+		response, err := request.RequestWith(ctx, s.client.Broker(int(id)))
+		if err != nil {
+			return nil, err
+		}
+		if err := kerr.ErrorForCode(response.Resources[0].ErrorCode); err != nil {
+			return nil, err
+		}
+		settings := map[string]string{}
+		for _, config := range response.Resources[0].Configs {
+			settings[config.Name] = *cmp.Or(config.Value, new(""))
+		}
+		if agreed != nil && !maps.Equal(agreed, settings) {
+			return nil, fmt.Errorf("broker %d has the settings %v, and another %v", id, settings, agreed)
+		}
+		agreed = settings
+	}
+	return agreed, fixture.ErrorUnless(agreed != nil, "no broker is listed")
+}
+
 func (s *site) read(ctx context.Context, topic string) (*oracle.View, error) {
 	detail, err := s.describe(ctx, topic)
 	if err != nil {
 		return nil, err
 	}
-	view := &oracle.View{ID: base64.RawURLEncoding.EncodeToString(detail.ID[:]), Settings: map[string]string{}}
-	configs, err := s.Admin().DescribeTopicConfigs(ctx, topic)
-	resource, missingErr := configs.On(topic, nil)
-	if err = cmp.Or(err, missingErr, resource.Err); err != nil {
+	settings, err := s.readSettings(ctx, topic)
+	if err != nil {
 		return nil, err
 	}
-	for _, config := range resource.Configs {
-		view.Settings[config.Key] = config.MaybeValue()
-	}
+	view := &oracle.View{ID: base64.RawURLEncoding.EncodeToString(detail.ID[:]), Settings: settings}
 	starts, startsErr := s.Admin().ListStartOffsets(ctx, topic)
 	ends, endsErr := s.Admin().ListCommittedOffsets(ctx, topic)
 	if err = errors.Join(startsErr, starts.Error(), endsErr, ends.Error()); err != nil {
