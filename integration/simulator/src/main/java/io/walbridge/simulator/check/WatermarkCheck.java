@@ -48,6 +48,12 @@ public final class WatermarkCheck implements Traffic.ResponseObserver {
         cluster.topics().partitions().forEach(this::sampleLeaders);
     }
 
+    /** After a restart, such a leader can also commit its log's end, and lose the partition before any client has connected. */
+    @Override
+    public void onControllerResponse() {
+        cluster.topics().partitions().forEach(this::sampleLeaders);
+    }
+
     private void sampleLeaders(TopicPartition partition) {
         List<LocalReplica> leaders = new ArrayList<>();
         for (KafkaNode broker : cluster.brokers()) {

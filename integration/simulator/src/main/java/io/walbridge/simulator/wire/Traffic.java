@@ -15,6 +15,7 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.Uuid;
 
 import java.net.InetSocketAddress;
+import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
@@ -44,6 +45,9 @@ public final class Traffic implements Network.Tap {
         default void onFetchResponse(int broker, Map<TopicPartition, Long> highWatermarks) {}
 
         default void onProduceResponse() {}
+
+        /** Is called when the controller sends anything, which may end a leadership. */
+        default void onControllerResponse() {}
 
         /** @param endOffset the offset after the records that a response has for a follower, inline or as a pointer */
         default void onReplication(int follower, TopicPartition partition, long endOffset) {}
@@ -117,9 +121,22 @@ public final class Traffic implements Network.Tap {
     @Override
     public Network.ConnectionObserver connected(InetSocketAddress client, InetSocketAddress server, Node serverNode) {
         if (server.getPort() != Cluster.BROKER_PORT) {
-            return null;
+            return new ControllerConnection();
         }
         return new ConnectionParser(this, violations, serverNode, client.getAddress().getHostAddress());
+    }
+
+    private final class ControllerConnection implements Network.ConnectionObserver {
+        @Override
+        public void clientWrote(ByteBuffer bytes) {}
+
+        @Override
+        public void serverWrote(ByteBuffer bytes) {
+            responseObserver.onControllerResponse();
+        }
+
+        @Override
+        public void serverClosed() {}
     }
 
     /** Returns the traffic of one broker process. */
