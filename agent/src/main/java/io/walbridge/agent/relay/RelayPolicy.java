@@ -193,6 +193,12 @@ final class RelayPolicy implements UploadPolicy {
         readable.sort(Comparator.comparing(readers::get, Arrays::compare));
     }
 
+    /** Lets a burst in one partition be divided too. With twice an object's size, only its last part can be smaller than an object. */
+    @Override
+    public int sectionBytes() {
+        return 2 * index.objectBytes();
+    }
+
     /** Divides a large upload into objects of similar size, which are written in parallel. */
     @Override
     public long requestBytes(long queuedBytes) {

@@ -34,7 +34,7 @@ final class RelayUpload implements AutoCloseable {
     private static final int TASK_PARTITIONS = 10_000;
     private static final int READ_BYTES = 8 << 20;
     private static final int REQUEST_BYTES = 16 << 20;
-    /** A read needs READ_BYTES free, so 56 MiB can be in flight: 560 MiB/s if a bucket write takes 100 ms. */
+    /** A read needs up to READ_BYTES free, so 56 MiB can be in flight: 560 MiB/s if a bucket write takes 100 ms. */
     private static final int TAIL_BUFFER_BYTES = 64 << 20;
     /** The relay uploads no records from before its start. */
     private static final int BACKLOG_BUFFER_BYTES = 0;

@@ -26,6 +26,11 @@ public interface UploadPolicy {
     /** Sorts the partitions that a scan is about to read. Their sections are queued in the same order. */
     default void arrange(List<UploadCursor> readable) {}
 
+    /** Returns the most bytes of a section with several batches. A request never divides a section. */
+    default int sectionBytes() {
+        return Integer.MAX_VALUE;
+    }
+
     /** Returns the preferred size of the next request, given the size of all queued sections. */
     default long requestBytes(long queuedBytes) {
         return queuedBytes;

@@ -37,7 +37,7 @@ class RLMWalTaskTest {
     }
 
     private void read() {
-        new RLMWalTask(List.of(cursor), READ_BYTES, queue, budget, new UploadMetrics(), new LogThrottle(Duration.ZERO)).run();
+        new RLMWalTask(List.of(cursor), READ_BYTES, READ_BYTES, queue, budget, new UploadMetrics(), new LogThrottle(Duration.ZERO)).run();
     }
 
     @Test

@@ -27,7 +27,7 @@ final class RelayScenarios {
     private RelayScenarios() {}
 
     static List<Plan> all() {
-        return List.of(logMoveWithBlockedScanner(), breakEven(), suspendedRelay(), allReplicasCrash(), alwaysWithheld(),
+        return List.of(logMoveWithBlockedScanner(), breakEven(), suspendedRelay(), allReplicasCrash(), alwaysWithheld(), bursts(),
                 longFault("slow-uploads", new RelayFaults.DaemonFault(1, ProcessState.STARVED)),
                 longFault("slow-reads", new RelayFaults.DaemonFault(2, ProcessState.STARVED),
                         new RelayFaults.BucketFault(3, Operation.READ, BucketState.SLOW)));
@@ -76,6 +76,14 @@ final class RelayScenarios {
                 .brokerProperty(Settings.MAX_LAG_MS, "2000")
                 .topic(TOPIC, true)
                 .producer(new ProducerSpec("producer", Zone.A, TOPIC, false, ProducerSpec.Style.EVEN, Duration.ofMillis(8), 1, 1000))
+                .build();
+    }
+
+    /** One partition gets several megabytes at once. As a single object, they took longer to write and read than a client may stall. */
+    private static Plan bursts() {
+        return new PlanBuilder("bursts", StorageKind.EXPRESS)
+                .topic(TOPIC, true)
+                .producer(new ProducerSpec("bulk", Zone.A, TOPIC, true, ProducerSpec.Style.PIPELINED, Duration.ofMillis(600), 8, 750_000))
                 .build();
     }
 
