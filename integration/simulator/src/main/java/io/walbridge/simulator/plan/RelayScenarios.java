@@ -9,6 +9,7 @@ import io.walbridge.simulator.fault.Fault;
 import io.walbridge.simulator.fault.LeaderChanges;
 import io.walbridge.simulator.fault.Outages;
 import io.walbridge.simulator.fault.RelayFaults;
+import io.walbridge.simulator.fault.SelectorFaults;
 import io.walbridge.simulator.storage.DaemonConstants;
 import io.walbridge.simulator.storage.StorageHost.BucketState;
 import io.walbridge.simulator.storage.StorageHost.Operation;
@@ -81,9 +82,13 @@ final class RelayScenarios {
 
     /** One partition gets several megabytes at once. As a single object, they took longer to write and read than a client may stall. */
     private static Plan bursts() {
+        Duration pause = Duration.ofSeconds(1);
         return new PlanBuilder("bursts", StorageKind.EXPRESS)
+                .copiesPerReader()
                 .topic(TOPIC, true)
-                .producer(new ProducerSpec("bulk", Zone.A, TOPIC, true, ProducerSpec.Style.PIPELINED, Duration.ofMillis(600), 8, 750_000))
+                .producer(new ProducerSpec("first", Zone.A, TOPIC, true, ProducerSpec.Style.EVEN, pause, 8, 900_000))
+                .producer(new ProducerSpec("second", Zone.A, TOPIC, true, ProducerSpec.Style.EVEN, pause, 8, 900_000))
+                .fault(Duration.ZERO, new SelectorFaults.Idle(), Duration.ofSeconds(20))
                 .build();
     }
 
