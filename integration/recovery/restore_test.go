@@ -48,6 +48,7 @@ timeouts: {copy: 5s}
 // TestRestore destroys a broker's disks under load and restores its logs while one bucket is unreachable. It first waits
 // until the oldest records are archived, which takes minutes. Each round runs every case.
 func TestRestore(t *testing.T) {
+	t.Run("dead JBOD disk", testDeadDisk) // Its broker must restart in time, so it does not share the cores with the other cluster.
 	ctx := t.Context()
 	cfg := testbed.Config{
 		Dir: socketdir.New(t), Upload: steadyTopic + "," + mixedTopic,
@@ -71,7 +72,6 @@ func TestRestore(t *testing.T) {
 		awaitProgress(t, steady)
 	}
 	produce(t)
-	t.Run("dead JBOD disk", testDeadDisk)
 	require.True(t, t.Run("rebooted host", func(t *testing.T) { testRebootedHost(t, c) }))
 	awaitArchived(t, c, steady, archive)
 
