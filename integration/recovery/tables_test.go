@@ -209,8 +209,11 @@ func (b *table) writeAroundACopy() (want map[string]string) {
 
 func (b *table) requireDeletedRows(want map[string]string) {
 	fixture.Eventually(b.t, "the log is empty", func(ctx context.Context) error {
-		count, err := load.Count(ctx, b.Client(), load.Partitions(1, b.name), kgo.ReadCommitted())
-		return errors.Join(err, fixture.ErrorUnless(count == 0, "%d records", count))
+		// A consumer would wait for the records that retention deletes while it reads.
+		partitions := load.Partitions(1, b.name)
+		ranges, err := load.Ranges(ctx, b.Admin(), partitions)
+		offsets := ranges[partitions[0]]
+		return errors.Join(err, fixture.ErrorUnless(offsets.Start == offsets.End, "offsets %v", offsets))
 	})
 	b.configure("retention.ms", "-1")
 	b.elect()
