@@ -30,10 +30,9 @@ const OnlyC1 = "-XX:TieredStopAtLevel=1"
 // javaCommand returns the java command, and its options for a client of Kafka.
 func javaCommand() (java string, options []string, err error) {
 	java, javaErr := artifact.Java()
-	libs, libsErr := artifact.KafkaLibs(kafka.Newest)
 	tools, toolsErr := artifact.KafkaTools(kafka.Newest)
-	options = slices.Concat(kafka.BenchmarkOptions, []string{OnlyC1, "-Xms512m", "-Xmx512m", "-cp", tools + ":" + filepath.Join(libs, "*")})
-	return java, options, errors.Join(javaErr, libsErr, toolsErr)
+	options = slices.Concat(kafka.BenchmarkOptions, []string{OnlyC1, "-Xms512m", "-Xmx512m", "-cp", tools})
+	return java, options, errors.Join(javaErr, toolsErr)
 }
 
 func startJava(dir string, brokers []string) (driver, error) {

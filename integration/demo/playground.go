@@ -86,15 +86,13 @@ func (c *cluster) preparePlayground(ctx context.Context) error {
 // script's path.
 func (c *cluster) writeEnvironment(dir string) (string, error) {
 	root, rootErr := artifact.Root()
-	libs, libsErr := artifact.KafkaLibs(kafka.Newest)
-	toolsJar, toolsErr := artifact.KafkaTools(kafka.Newest)
+	classPath, toolsErr := artifact.KafkaTools(kafka.Newest)
 	bin := filepath.Join(dir, "bin")
-	if err := errors.Join(rootErr, libsErr, toolsErr, os.Mkdir(bin, 0o755)); err != nil {
+	if err := errors.Join(rootErr, toolsErr, os.Mkdir(bin, 0o755)); err != nil {
 		return "", err
 	}
-	classPath := shell.Quote(toolsJar + ":" + filepath.Join(libs, "*"))
 	for name, class := range kafkaTools {
-		script := fmt.Sprintf("#!/bin/sh\nexec java -XX:TieredStopAtLevel=1 -cp %s %s \"$@\"\n", classPath, class)
+		script := fmt.Sprintf("#!/bin/sh\nexec java -XX:TieredStopAtLevel=1 -cp %s %s \"$@\"\n", shell.Quote(classPath), class)
 		if err := os.WriteFile(filepath.Join(bin, name), []byte(script), 0o755); err != nil {
 			return "", err
 		}

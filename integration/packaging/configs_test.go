@@ -3,7 +3,6 @@
 package packaging_test
 
 import (
-	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -36,11 +35,9 @@ setting='walbridge.subnets=[10.0.0.0/20=us-east-1a,10.0.16.0/20=us-east-1b]'
 // TestDocumentedKafkaConfigs runs every kafka-configs.sh command of the documentation on a broker with the agent. The tool rejects a
 // malformed list, and the agent rejects an unknown property or an invalid value.
 func TestDocumentedKafkaConfigs(t *testing.T) {
-	libs, err := artifact.KafkaLibs(kafka.Newest)
-	require.NoError(t, err)
 	tools, err := artifact.KafkaTools(kafka.Newest)
 	require.NoError(t, err)
-	classPath := fmt.Sprintf("KAFKA_CLASSPATH=%s/*:%s", libs, tools)
+	classPath := "KAFKA_CLASSPATH=" + tools
 
 	cluster := fixture.Start(t, testbed.Config{Zones: 1, Kafka: kafka.Config{Version: kafka.Newest}})
 	for _, topic := range []string{"clicks", "orders"} {

@@ -87,6 +87,9 @@ func TestPlayground(t *testing.T) {
 	require.Contains(t, paste(environment+`kafka-topics.sh --bootstrap-server "$BOOTSTRAP_SERVER" --list`), "notes\n")
 	describe := `kafka-configs.sh --bootstrap-server "$BOOTSTRAP_SERVER" --entity-type brokers --entity-default --describe`
 	require.Contains(t, paste(environment+describe), "walbridge.backup.sync.topics=notes")
+	reset := `echo notes,0,1 >readers.csv
+kafka-consumer-groups.sh --bootstrap-server "$BOOTSTRAP_SERVER" --group readers --reset-offsets --from-file readers.csv --execute`
+	require.Regexp(t, `readers +notes +0 +1`, paste(environment+reset))
 
 	require.NoError(t, playground.Process.Signal(os.Interrupt))
 	require.NoError(t, playground.Wait())

@@ -3,7 +3,6 @@
 package packaging_test
 
 import (
-	"fmt"
 	"regexp"
 	"strings"
 	"testing"
@@ -98,8 +97,6 @@ func TestReadmeBroker(t *testing.T) {
 
 func runBesideBroker(t *testing.T, properties, script, remedy string) {
 	t.Helper()
-	libs, err := artifact.KafkaLibs(kafka.Newest)
-	require.NoError(t, err)
 	tools, err := artifact.KafkaTools(kafka.Newest)
 	require.NoError(t, err)
 	broker, err := process.FreeAddress()
@@ -109,5 +106,5 @@ func runBesideBroker(t *testing.T, properties, script, remedy string) {
 
 	localize := strings.NewReplacer("/tmp/walbridge/", socketdir.New(t)+"/", "localhost:9092", broker)
 	runScript(t, newCheckout(t), stockBroker+localize.Replace(script), "MAKEFLAGS=--dry-run", "BROKER="+broker, "CONTROLLER="+controller,
-		"PROPERTIES="+localize.Replace(properties), fmt.Sprintf("KAFKA_CLASSPATH=%s/*:%s", libs, tools), "REMEDY="+remedy)
+		"PROPERTIES="+localize.Replace(properties), "KAFKA_CLASSPATH="+tools, "REMEDY="+remedy)
 }

@@ -98,9 +98,11 @@ func KafkaLibs(version string) (string, error) {
 	return built("Kafka "+version, ".cache/kafka/"+version+"/libs", "integration/harness/kafka/install "+version)
 }
 
-// KafkaTools returns the jar of Kafka's command-line tools, which also need KafkaLibs.
+// KafkaTools returns the class path of Kafka's command-line tools.
 func KafkaTools(version string) (string, error) {
-	return built("kafka-tools "+version, ".cache/kafka-tools/kafka-tools-"+version+".jar", "integration/harness/kafka/install-tools "+version)
+	libs, libsErr := KafkaLibs(version)
+	tools, toolsErr := built("kafka-tools "+version, ".cache/kafka-tools/"+version, "integration/harness/kafka/install-tools "+version)
+	return filepath.Join(libs, "*") + ":" + filepath.Join(tools, "*"), errors.Join(libsErr, toolsErr)
 }
 
 // Librdkafka returns the path of a Python interpreter with the librdkafka binding.
