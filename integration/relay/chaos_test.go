@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -135,9 +134,9 @@ func TestChaos(t *testing.T) {
 			restoreRoutes()
 			require.NoError(t, c.ExitErr())
 		}
-		c.awaitRelayRecovery(t)
-		plan.steps[len(plan.steps)-1].inSync = time.Now()
 		awaitProducers()
+		c.awaitRelayRecovery(t, workloads)
+		plan.steps[len(plan.steps)-1].inSync = time.Now()
 	}
 }
 
@@ -260,39 +259,55 @@ func reassignChaosTopics(ctx context.Context, bed *testbed.Testbed, replicas []i
 	return rebalance, reassign(ctx, func(int32) []int32 { return replicas })
 }
 
-// awaitRelayRecovery waits until all topics are relayed, and 80% of the bytes replicated in five seconds pass through a
-// bucket.
-func (c cluster) awaitRelayRecovery(t *testing.T) {
+// awaitRelayRecovery waits until the relay carries each topic again. The producers take turns, because the relay needs spare
+// CPU, and together they can take all of it.
+func (c cluster) awaitRelayRecovery(t *testing.T, workloads []workload) {
+	takeTurn := func(topic string) {
+		for _, w := range workloads {
+			if w.topic != topic {
+				defer w.Pause()()
+			}
+		}
+		c.awaitTopicRecovery(t, topic)
+	}
+	for _, w := range workloads {
+		takeTurn(w.topic)
+	}
+}
+
+// awaitTopicRecovery waits until a topic is relayed, and 80% of its bytes replicated in five seconds pass through a bucket.
+func (c cluster) awaitTopicRecovery(t *testing.T, topic string) {
 	sample := func() (replicated, stored float64, statuses []*walbridgev1.RelayStatus) {
 		dirs, err := c.Admin().DescribeAllLogDirs(t.Context(), nil)
 		require.NoError(t, err)
 		for _, z := range c.Zones {
-			replicated += float64(dirs[int32(z.Broker.ID)].Size()) * 2 / 3 // Two of three replicas are followers.
-			status := relayStatus(t, z)
-			for _, p := range status.GetPeers() {
-				stored += float64(p.GetStoredBytes())
-			}
-			statuses = append(statuses, status)
+			dirs[int32(z.Broker.ID)].EachPartition(func(p kadm.DescribedLogDirPartition) {
+				if p.Topic == topic {
+					replicated += float64(p.Size) * 2 / 3 // Two of three replicas are followers.
+				}
+			})
+			bytes, err := z.StoredBytes(t.Context(), topic)
+			require.NoError(t, err)
+			stored += float64(bytes)
+			statuses = append(statuses, relayStatus(t, z))
 		}
 		return replicated, stored, statuses
 	}
 	start := time.Now()
-	fixture.Eventually(t, "the relay recovers", func(ctx context.Context) error {
-		for _, cfg := range chaosLoads { // An election may still be pending, which keeps its partition direct.
-			if err := c.AwaitInSync(ctx, cfg.Topic); err != nil {
-				return err
-			}
+	fixture.Eventually(t, "the relay recovers for "+topic, func(ctx context.Context) error {
+		// An election may still be pending, which keeps its partition direct.
+		if err := c.AwaitInSync(ctx, topic); err != nil {
+			return err
 		}
 		replicatedBefore, storedBefore, _ := sample()
 		time.Sleep(5 * time.Second)
 		replicated, stored, statuses := sample()
 		share := (stored - storedBefore) / max(1, replicated-replicatedBefore)
-		t.Logf("%.0f%% replicated through a bucket after %v", 100*share, time.Since(start).Round(time.Second))
-		hasDirectTopic := slices.ContainsFunc(statuses, func(status *walbridgev1.RelayStatus) bool {
-			return slices.ContainsFunc(status.GetRoutes(), func(r *walbridgev1.TopicRoute) bool {
-				return !r.GetRelayed() && !strings.HasPrefix(r.GetTopic(), "__")
-			})
+		t.Logf("%s: %.0f%% replicated through a bucket after %v", topic, 100*share, time.Since(start).Round(time.Second))
+		isDirect := slices.ContainsFunc(statuses, func(status *walbridgev1.RelayStatus) bool {
+			route := findRoute(status, topic)
+			return route != nil && !route.GetRelayed()
 		})
-		return fixture.ErrorUnless(share >= 0.8 && !hasDirectTopic, "statuses: %v", statuses)
+		return fixture.ErrorUnless(share >= 0.8 && !isDirect, "statuses: %v", statuses)
 	})
 }
