@@ -72,8 +72,8 @@ func (p partitionState) id() catalog.Partition {
 
 func (p partitionState) String() string { return p.id().String() }
 
-// isEligible reports whether the partition can ever have had a backup. The agent uploads no internal topic.
-func (p partitionState) isEligible() bool { return !strings.HasPrefix(p.Topic, "__") }
+// isEligible reports whether the partition can ever have had a backup.
+func (p partitionState) isEligible() bool { return !catalog.IsKafkaTopic(p.Topic) }
 
 var errNoCluster = errors.New("cannot query the cluster")
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/walbridge/walbridge/command/recovery"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
@@ -37,6 +38,17 @@ func awaitGroup(t *testing.T, c *fixture.Cluster, group string) {
 	})
 }
 
+// triggerPins makes the brokers' daemons store their pins, by giving each broker a new partition. The topic has one of Kafka's own names, so
+// no pattern selects it, and no command mentions it. The cluster must not use tiered storage.
+func triggerPins(t *testing.T, c *fixture.Cluster, brokers ...int32) {
+	t.Helper()
+	const topic = "__remote_log_metadata"
+	if _, err := c.Admin().DeleteTopic(t.Context(), topic); !errors.Is(err, kerr.UnknownTopicOrPartition) {
+		require.NoError(t, err)
+	}
+	createTopic(t, c, topic, brokers...)
+}
+
 // awaitMoment waits until every live partition has a later pin than the snapshots so far, so that a replay rewinds no group beyond those.
 func awaitMoment(t *testing.T, c *fixture.Cluster) {
 	t.Helper()
@@ -47,7 +59,7 @@ func awaitMoment(t *testing.T, c *fixture.Cluster) {
 			brokers = append(brokers, int32(z.Broker.ID))
 		}
 	}
-	createTopic(t, c, fmt.Sprint("__unselected-", since.UnixNano()), brokers...) // A new partition makes a daemon store the pins.
+	triggerPins(t, c, brokers...)
 	fixture.Eventually(t, "the pins are current", func(ctx context.Context) error {
 		out, err := c.Zones[0].Daemon.Run(ctx, "backup", "list", "--output", "json")
 		var listing recovery.Listing

@@ -25,6 +25,7 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/load"
 	"github.com/walbridge/walbridge/integration/harness/testbed"
 	"github.com/walbridge/walbridge/recovery/replay"
+	"github.com/walbridge/walbridge/server/backup/catalog"
 )
 
 // site has clusters of one broker that back up all their topics into the same bucket.
@@ -68,7 +69,7 @@ func (s *site) runGuide(t *testing.T, title string, source, target *fixture.Clus
 func awaitBackup(t *testing.T, c *fixture.Cluster) {
 	t.Helper()
 	since := time.Now()
-	createTopic(t, c, fmt.Sprint("__unselected-", since.UnixNano()), 1) // A new partition makes the daemon store the pins.
+	triggerPins(t, c, 1)
 	fixture.Eventually(t, "the backup is current", func(ctx context.Context) error {
 		topics, topicsErr := c.Admin().ListTopics(kadm.WithAuthorizedOps(ctx)) // This option bypasses the client's cache.
 		out, err := c.Zones[0].Daemon.Run(ctx, "backup", "list", "--output", "json")
@@ -84,7 +85,7 @@ func awaitBackup(t *testing.T, c *fixture.Cluster) {
 				current = append(current, topic.Topic)
 			}
 		}
-		names := slices.DeleteFunc(topics.Names(), func(name string) bool { return strings.HasPrefix(name, "__") })
+		names := slices.DeleteFunc(topics.Names(), catalog.IsKafkaTopic)
 		return fixture.ErrorUnless(slices.Equal(names, current), "it has %v instead of %v", current, names)
 	})
 }
@@ -268,6 +269,9 @@ func TestSecondDisaster(t *testing.T) {
 		tombstones = append(tombstones, &kgo.Record{Topic: "table", Key: []byte{byte(i)}})
 	}
 	produceRecords(t, a, append(recordsAt("orders", time.Now(), orders[:100]), rows...))
+	const heartbeats = "__debezium-heartbeat" // It is not one of Kafka's own.
+	require.NoError(t, a.CreateTopic(ctx, heartbeats, 1, nil))
+	produceRecords(t, a, recordsAt(heartbeats, time.Now(), []string{"beat"}))
 	commitAndStore(t, a, "billing", "orders", 40)
 	deleted, deleteErr := a.Admin().DeleteRecords(ctx, kadm.Offsets{"orders": {0: {Topic: "orders", At: 30}}})
 	require.NoError(t, errors.Join(deleteErr, deleted.Error()))
@@ -299,6 +303,7 @@ func TestSecondDisaster(t *testing.T) {
 	ownBackup := "--cluster-id=" + b.Cluster.ID
 	_, recoveryErr := s.replay(t, b, "--all-topics")
 	require.NoError(t, recoveryErr)
+	require.Equal(t, []string{"beat"}, readValues(t, b, heartbeats, 0))
 	produceRecords(t, b, recordsAt("orders", time.Now(), orders[100:]))
 	commitAndStore(t, b, "audit", "orders", 120)
 	awaitBackup(t, b)

@@ -185,3 +185,13 @@ func TestErasureMarkerOfADeletedTopic(t *testing.T) {
 		})
 	}
 }
+
+func TestUnselectedTopicsOmitOnlyKafkasOwn(t *testing.T) {
+	report := &framev1.PinSet{}
+	for i, name := range []string{"__debezium-heartbeat", "__consumer_offsets", "__remote_log_metadata"} {
+		id := catalog.TopicID{byte(i + 1)}
+		report.Partitions = append(report.Partitions, &framev1.Pin{TopicId: id[:], Topic: name, PartitionCount: 1})
+	}
+	pins := storeReport(t, catalogtest.New(t), 1, 0, report, catalog.DeletionExpiry{})
+	require.Equal(t, map[catalog.TopicID]string{{1}: "__debezium-heartbeat"}, UnselectedTopics(pins))
+}

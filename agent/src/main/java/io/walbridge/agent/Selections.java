@@ -3,6 +3,7 @@ package io.walbridge.agent;
 
 import io.walbridge.agent.backup.BackupConfig;
 import io.walbridge.agent.broker.ClientText;
+import io.walbridge.agent.broker.KafkaTopics;
 import io.walbridge.agent.broker.TopicRules;
 import io.walbridge.agent.selector.SelectorConfig;
 import io.walbridge.proto.v1.FeatureStatus.Name;
@@ -19,6 +20,7 @@ import java.util.Set;
 import java.util.SortedMap;
 import java.util.SortedSet;
 import java.util.TreeSet;
+import java.util.function.Predicate;
 import java.util.regex.Pattern;
 
 /**
@@ -28,13 +30,13 @@ import java.util.regex.Pattern;
 final class Selections {
     private static final int MAX_NAMES = 100;
     private static final List<TopicList> LISTS = List.of(
-            new TopicList(BackupConfig.SYNC_TOPICS, Name.NAME_SYNC_BACKUP),
-            new TopicList(BackupConfig.TOPICS, Name.NAME_BACKUP),
-            new TopicList(TopicRules.TOPICS, Name.NAME_RELAY),
-            new TopicList(SelectorConfig.TOPICS, Name.NAME_SELECTOR),
-            new TopicList(SelectorConfig.EXCLUDED_TOPICS, Name.NAME_SELECTOR));
+            new TopicList(BackupConfig.SYNC_TOPICS, Name.NAME_SYNC_BACKUP, KafkaTopics::contains),
+            new TopicList(BackupConfig.TOPICS, Name.NAME_BACKUP, KafkaTopics::contains),
+            new TopicList(TopicRules.TOPICS, Name.NAME_RELAY, Selections::isInternal),
+            new TopicList(SelectorConfig.TOPICS, Name.NAME_SELECTOR, Selections::isInternal),
+            new TopicList(SelectorConfig.EXCLUDED_TOPICS, Name.NAME_SELECTOR, Selections::isInternal));
 
-    private record TopicList(String property, Name feature) {}
+    private record TopicList(String property, Name feature, Predicate<String> neverSelects) {}
 
     private record Input(Map<String, ?> properties, List<String> topics, SortedMap<String, Boolean> keyedTopics) {}
 
@@ -61,11 +63,11 @@ final class Selections {
     }
 
     private List<SelectedTopics> match(Input input) {
-        List<String> selectable = input.topics().stream().filter(topic -> !isInternal(topic)).toList();
         List<SelectedTopics> selections = new ArrayList<>();
         for (TopicList list : LISTS) {
             Matches matches = matchesOf(list, input.properties());
             if (!matches.patterns().isEmpty()) {
+                List<String> selectable = input.topics().stream().filter(list.neverSelects().negate()).toList();
                 selections.add(describeList(list, matches, selectable));
             }
         }
@@ -118,7 +120,7 @@ final class Selections {
                 unaffected.add(topic);
             }
         });
-        TopicList key = new TopicList(TopicRules.TOPIC_KEY, Name.NAME_RELAY);
+        TopicList key = new TopicList(TopicRules.TOPIC_KEY, Name.NAME_RELAY, Selections::isInternal);
         return newSelection(key, selected).addAllUnaffectedTopics(first(unaffected)).build();
     }
 

@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertSame;
 
 import io.walbridge.agent.backup.BackupConfig;
+import io.walbridge.agent.broker.TopicRules;
 import io.walbridge.proto.v1.SelectedTopics;
 import org.junit.jupiter.api.Test;
 
@@ -19,10 +20,18 @@ class SelectionsTest {
     @Test
     void namesTheTopicsOfAListAndThePatternsThatMissTheirs() {
         Map<String, String> properties = Map.of(BackupConfig.SYNC_TOPICS, "[notes,order,n.*,_.*]", BackupConfig.TOPICS, "*");
-        List<SelectedTopics> selections = reporter.describe(properties, List.of("orders", "notes", "news", "__x"), new TreeMap<>());
+        List<String> topics = List.of("orders", "notes", "news", "__consumer_offsets");
+        List<SelectedTopics> selections = reporter.describe(properties, topics, new TreeMap<>());
         assertEquals(1, selections.size());
         assertEquals(List.of("news", "notes"), selections.get(0).getTopicsList());
         assertEquals(List.of("order", "_.*"), selections.get(0).getUnmatchedPatternsList());
+    }
+
+    @Test
+    void onlyTheBackupSelectsOtherTopicsWithTwoUnderscores() {
+        Map<String, String> properties = Map.of(BackupConfig.SYNC_TOPICS, ".*", BackupConfig.TOPICS, ".*", TopicRules.TOPICS, ".*");
+        List<SelectedTopics> selections = reporter.describe(properties, List.of("__x", "__transaction_state"), new TreeMap<>());
+        assertEquals(List.of(List.of("__x"), List.of("__x"), List.of()), selections.stream().map(SelectedTopics::getTopicsList).toList());
     }
 
     @Test

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.backup;
 
+import io.walbridge.agent.broker.KafkaTopics;
 import io.walbridge.agent.broker.TopicPatterns;
 
 import java.util.List;
@@ -14,8 +15,8 @@ final class TopicSelection {
         this.topics = new TopicPatterns(topics);
     }
 
-    /** No pattern selects an internal topic, so that a pattern for all topics raises no alert about them. */
+    /** No pattern selects Kafka's own topics, so that a pattern for all topics raises no alert about them. */
     boolean matches(String topic) {
-        return !topic.startsWith("__") && topics.matches(topic);
+        return !KafkaTopics.contains(topic) && topics.matches(topic);
     }
 }

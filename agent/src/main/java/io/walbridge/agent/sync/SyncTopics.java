@@ -2,6 +2,7 @@
 package io.walbridge.agent.sync;
 
 import io.walbridge.agent.backup.BackupConfig;
+import io.walbridge.agent.broker.KafkaTopics;
 import io.walbridge.agent.broker.TopicPatterns;
 import io.walbridge.agent.broker.TopicRules;
 import io.walbridge.agent.worker.LogThrottle;
@@ -60,10 +61,10 @@ final class SyncTopics {
         return patterns().isEmpty();
     }
 
-    /** Whether a topic is selected. Kafka's internal topics never are. */
+    /** Whether a topic is selected. Kafka's own topics never are. */
     boolean contains(String topic) {
         TopicPatterns patterns = patterns();
-        return !topic.startsWith("__") && patterns.matches(topic);
+        return !KafkaTopics.contains(topic) && patterns.matches(topic);
     }
 
     /**

@@ -30,4 +30,9 @@ class TopicSelectionTest {
     void selectsNoInternalTopic() {
         assertFalse(new TopicSelection(List.of(Pattern.compile(".*"))).matches("__consumer_offsets"));
     }
+
+    @Test
+    void selectsOtherTopicsWithTwoUnderscores() {
+        assertTrue(new TopicSelection(List.of(Pattern.compile(".*"))).matches("__debezium-heartbeat.shop"));
+    }
 }

@@ -77,5 +77,6 @@ class SyncTopicsTest {
     void internalTopicsAreNeverSelected() {
         topics.configure(Map.of(BackupConfig.SYNC_TOPICS, ".*"));
         assertFalse(topics.contains("__consumer_offsets"));
+        assertTrue(topics.contains("__debezium-heartbeat.shop"));
     }
 }
