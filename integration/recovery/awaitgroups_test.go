@@ -17,7 +17,8 @@ import (
 	"github.com/walbridge/walbridge/integration/harness/fixture"
 )
 
-// awaitGroup waits until the backup has the offsets that a consumer group has now, or later ones. It must have some.
+// awaitGroup waits until the backup has the offsets that a consumer group has now, or later ones. It must have some. It also waits for
+// the other coordinators' snapshots of the group's topics, without which a replay fails.
 func awaitGroup(t *testing.T, c *fixture.Cluster, group string) {
 	t.Helper()
 	committed, err := c.Admin().FetchOffsets(t.Context(), group)
@@ -35,6 +36,9 @@ func awaitGroup(t *testing.T, c *fixture.Cluster, group string) {
 			}
 		}
 		return fixture.ErrorUnless(len(lacking) == 0, "it lacks %v", lacking)
+	})
+	awaitListedTopics(t, c, "every coordinator has stored a snapshot", func(topic recovery.ListedTopic) bool {
+		return committed[topic.Topic] == nil || topic.UnknownGroups == ""
 	})
 }
 
@@ -60,14 +64,22 @@ func awaitMoment(t *testing.T, c *fixture.Cluster) {
 		}
 	}
 	triggerPins(t, c, brokers...)
-	fixture.Eventually(t, "the pins are current", func(ctx context.Context) error {
+	awaitListedTopics(t, c, "the pins are current", func(topic recovery.ListedTopic) bool {
+		return !topic.EvidenceTime.Before(since) && topic.UnknownGroups == ""
+	})
+}
+
+// awaitListedTopics waits until a condition holds for each topic of `backup list` that is neither deleted nor deselected.
+func awaitListedTopics(t *testing.T, c *fixture.Cluster, condition string, holds func(recovery.ListedTopic) bool) {
+	t.Helper()
+	fixture.Eventually(t, condition, func(ctx context.Context) error {
 		out, err := c.Zones[0].Daemon.Run(ctx, "backup", "list", "--output", "json")
 		var listing recovery.Listing
 		if err := errors.Join(err, json.Unmarshal(out, &listing)); err != nil {
 			return err
 		}
 		for _, topic := range listing.Topics {
-			if !topic.Deleted && !topic.Deselected && (topic.EvidenceTime.Before(since) || topic.UnknownGroups != "") {
+			if !topic.Deleted && !topic.Deselected && !holds(topic) {
 				return fmt.Errorf("%+v", topic)
 			}
 		}
