@@ -138,7 +138,8 @@ func (l *life) deleteKey(ctx context.Context) error {
 	if err := await.Until(ctx, patience, "the cleaner has removed "+key, l.checkCleaned); err != nil {
 		return err
 	}
-	return errors.Join(l.reassign(ctx, swapped), l.site.awaitInitialUploads(ctx))
+	// The swap changes the leader only if the preferred one leads.
+	return errors.Join(l.site.AwaitInSync(ctx, l.topic.Name), l.reassign(ctx, swapped), l.site.awaitInitialUploads(ctx))
 }
 
 // checkCleaned fails while a broker's disk has a value that must be erased.

@@ -59,23 +59,28 @@ func AwaitInSync(ctx context.Context, admin *kadm.Client, topic string) error {
 		if err != nil {
 			return err
 		}
-		elect := kadm.TopicsSet{}
-		for _, p := range partitions {
-			if len(p.ISR) != len(p.Replicas) {
-				return fmt.Errorf("%s-%d: ISR %v, replicas %v", topic, p.Partition, p.ISR, p.Replicas)
-			}
-			if p.Leader != p.Replicas[0] {
-				elect.Add(topic, p.Partition)
-			}
-		}
-		if len(elect) == 0 {
-			return nil
-		}
-		if _, err := admin.ElectLeaders(ctx, kadm.ElectPreferredReplica, elect); err != nil {
-			return err
-		}
-		return fmt.Errorf("%s has non-preferred leaders", topic)
+		return checkInSync(ctx, admin, topic, partitions)
 	})
+}
+
+// checkInSync fails unless every partition has a full ISR and its preferred leader. If only leaders differ, it triggers their elections.
+func checkInSync(ctx context.Context, admin *kadm.Client, topic string, partitions []kadm.PartitionDetail) error {
+	elect := kadm.TopicsSet{}
+	for _, p := range partitions {
+		if len(p.ISR) != len(p.Replicas) {
+			return fmt.Errorf("%s-%d: ISR %v, replicas %v", topic, p.Partition, p.ISR, p.Replicas)
+		}
+		if p.Leader != p.Replicas[0] {
+			elect.Add(topic, p.Partition)
+		}
+	}
+	if len(elect) == 0 {
+		return nil
+	}
+	if _, err := admin.ElectLeaders(ctx, kadm.ElectPreferredReplica, elect); err != nil {
+		return err
+	}
+	return fmt.Errorf("%s has non-preferred leaders", topic)
 }
 
 // StartReassignment starts a reassignment of every partition of the topic. The first replica is the preferred leader.
@@ -105,19 +110,19 @@ func (t *Testbed) ReassignEach(ctx context.Context, topic string, replicas func(
 	if err := t.StartReassignment(ctx, topic, replicas); err != nil {
 		return err
 	}
-	err := await.Until(ctx, convergenceTimeout, "the replicas of "+topic+" have moved", func(ctx context.Context) error {
+	return await.Until(ctx, convergenceTimeout, "the replicas of "+topic+" have moved", func(ctx context.Context) error {
+		// Both checks use one response. Another could come from a broker for which the old replicas are still in sync.
 		partitions, err := describeTopic(ctx, t.Admin(), topic)
+		if err != nil {
+			return err
+		}
 		for _, p := range partitions {
 			if !slices.Equal(p.Replicas, replicas(p.Partition)) {
 				return fmt.Errorf("%s-%d has replicas %v", topic, p.Partition, p.Replicas)
 			}
 		}
-		return err
+		return checkInSync(ctx, t.Admin(), topic, partitions)
 	})
-	if err != nil {
-		return err
-	}
-	return t.AwaitInSync(ctx, topic)
 }
 
 // ElectUnclean triggers unclean leader elections until the broker leads every partition of the topic.
