@@ -3,8 +3,6 @@
 package relay_test
 
 import (
-	"context"
-	"fmt"
 	"testing"
 	"time"
 
@@ -53,7 +51,7 @@ func TestElectionsUnderBacklog(t *testing.T) {
 	for election := range 20 {
 		rotations[election%len(rotations)]++
 		for _, w := range workloads {
-			c.electPreferred(t, w.topic, func(partition int32) []int32 { return rotatedReplicas(rotations[partition]) })
+			require.NoError(t, c.ReassignEach(t.Context(), w.topic, func(partition int32) []int32 { return rotatedReplicas(rotations[partition]) }))
 		}
 		awaitProducers()
 	}
@@ -93,21 +91,4 @@ func (c cluster) startBacklogs(t *testing.T, prefix string, partitions int) []wo
 		start("librdkafka", 1000, program("produce.py", "enable.idempotence=true")),
 		start("franz-go", 1000, franzGoClient),
 	}
-}
-
-// electPreferred reorders the replicas of a topic, and waits until the first of each partition leads it.
-func (c cluster) electPreferred(t *testing.T, topic string, replicas func(partition int32) []int32) {
-	require.NoError(t, c.StartReassignment(t.Context(), topic, replicas))
-	fixture.Eventually(t, topic+" has its new leaders", func(ctx context.Context) error {
-		if err := c.AwaitInSync(ctx, topic); err != nil {
-			return err
-		}
-		topics, err := c.Admin().ListTopics(ctx, topic)
-		for _, p := range topics[topic].Partitions {
-			if p.Leader != replicas(p.Partition)[0] { // AwaitInSync has read metadata from before the reassignment.
-				return fmt.Errorf("broker %d leads partition %d", p.Leader, p.Partition)
-			}
-		}
-		return err
-	})
 }
