@@ -92,7 +92,7 @@ func (d *drill) live() {
 
 func (d *drill) sourceProperties() map[string]string {
 	properties := maps.Clone(d.plan.sourceDefaults)
-	properties["walbridge.backup.sync.topics"] = synchronousPrefix + ".*"
+	properties["walbridge.backup.sync.topics"] = "_*" + synchronousPrefix + ".*"
 	return properties
 }
 
@@ -115,6 +115,9 @@ func (d *drill) createCluster() {
 		name, partitions := fmt.Sprintf("topic%d.v1", index), 1+l.random.IntN(4)
 		if l.isSynchronous {
 			name = synchronousPrefix + name
+		}
+		if index%2 == 1 && !d.plan.upgrades { // The earlier build takes such a topic for one of Kafka's own.
+			name = "__" + name
 		}
 		if d.plan.isWide && index == slices.IndexFunc(d.lives, func(l *life) bool { return len(l.configs) == 0 }) {
 			partitions = widePartitions

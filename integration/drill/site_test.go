@@ -11,7 +11,6 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -150,7 +149,8 @@ func (s *site) deleteTopics(ctx context.Context, topics ...string) error {
 // topics returns the names of all topics but Kafka's own.
 func (s *site) topics(ctx context.Context) ([]string, error) {
 	details, err := s.Admin().ListTopics(ctx)
-	return slices.DeleteFunc(details.Names(), func(name string) bool { return strings.HasPrefix(name, "__") }), err
+	delete(details, "__remote_log_metadata") // The list omits the others, because Kafka marks them as internal.
+	return details.Names(), err
 }
 
 // describe returns a topic's metadata, without a cache.
