@@ -38,12 +38,16 @@ final class StoredSettings {
             Predicate<String> isSynchronous) {
         Uuid offsetsTopic = broker.topicId(GroupCoordinator.OFFSETS_TOPIC);
         int offsetsPartitions = offsetsTopic == null ? 0 : broker.partitionCount(offsetsTopic);
+        // A log's configuration is no source for these: it still has a deleted override when the metadata no longer does.
+        Map<String, String> inherited = readDefaults(broker);
+        inherited.keySet().retainAll(INHERITED_KEYS);
         Map<Uuid, TopicSettings> settings = new HashMap<>();
         Map<Uuid, Integer> bytes = new HashMap<>();
         for (LeaderPartition leader : leaders) {
             String topic = leader.id().topic();
             if (leader.id().partition() == 0 && isSelected.test(topic)) {
-                TopicSettings read = read(broker, leader).setSynchronous(isSynchronous.test(topic)).setOffsetsPartitions(offsetsPartitions).build();
+                TopicSettings read = read(broker, topic, inherited)
+                        .setSynchronous(isSynchronous.test(topic)).setOffsetsPartitions(offsetsPartitions).build();
                 settings.put(leader.id().topicId(), read);
                 bytes.put(leader.id().topicId(), read.getSerializedSize());
             }
@@ -60,8 +64,7 @@ final class StoredSettings {
         return defaults;
     }
 
-    private static TopicSettings.Builder read(Broker broker, LeaderPartition leader) {
-        String topic = leader.id().topic();
+    private static TopicSettings.Builder read(Broker broker, String topic, Map<String, String> inherited) {
         TopicSettings.Builder settings = TopicSettings.newBuilder().setReplicationFactor(broker.replicationFactor(topic));
         Map<String, String> overrides = new TreeMap<>(broker.topicOverrides(topic));
         overrides.keySet().removeIf(key -> key.endsWith(".throttled.replicas"));
@@ -72,11 +75,11 @@ final class StoredSettings {
                 settings.addOmittedKeys(key);
             }
         });
-        for (String key : INHERITED_KEYS) {
-            if (!settings.containsOverrides(key)) {
-                settings.putDefaults(key, leader.setting(key));
+        inherited.forEach((key, value) -> {
+            if (!overrides.containsKey(key)) {
+                settings.putDefaults(key, value);
             }
-        }
+        });
         return settings;
     }
 }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 package io.walbridge.agent.broker;
 
+import static java.util.stream.Collectors.joining;
+
 import io.walbridge.agent.hook.HookCallException;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.config.ConfigResource;
@@ -106,10 +108,15 @@ public class BrokerState extends BrokerMetadata {
         Map<String, String> defaults = new TreeMap<>();
         values.forEach((key, value) -> {
             if (value != null) {
-                defaults.put(key.toString(), KafkaLeaderPartition.formatSetting(value));
+                defaults.put(key.toString(), formatSetting(value));
             }
         });
         return defaults;
+    }
+
+    /** Returns the parsed value of a setting as Kafka's tools accept it. */
+    private static String formatSetting(Object value) {
+        return value instanceof List<?> list ? list.stream().distinct().map(String::valueOf).collect(joining(",")) : String.valueOf(value);
     }
 
     /** See {@link Broker#replicationFactor}. */

@@ -31,13 +31,14 @@ class PinReporterTest extends UploadTest {
     @Test
     void theFirstPartitionOfASelectedTopicHasItsSettings() {
         broker.overrides.put("t", Map.of("retention.ms", "5", "leader.replication.throttled.replicas", "*", "long", "x".repeat(65)));
+        broker.topicDefaults.putAll(Map.of("cleanup.policy", "delete", "retention.ms", "7", "retention.bytes", "-1", "segment.ms", "9"));
         broker.create("t", 0).lead(1);
         broker.create("t", 1).lead(1);
         broker.create("other", 0).lead(1);
         broker.create(GroupCoordinator.OFFSETS_TOPIC, 49);
         start();
         TopicSettings expected = TopicSettings.newBuilder().setReplicationFactor(3).putOverrides("retention.ms", "5").addOmittedKeys("long")
-                .putDefaults("cleanup.policy", "default cleanup.policy").putDefaults("retention.bytes", "default retention.bytes")
+                .putDefaults("cleanup.policy", "delete").putDefaults("retention.bytes", "-1")
                 .setOffsetsPartitions(50).build();
         assertEquals(expected, pins().get(0).getSettings());
         assertEquals(1, pins().stream().filter(Pin::hasSettings).count());

@@ -532,11 +532,6 @@ public final class FakeBroker implements Broker {
         }
 
         @Override
-        public String setting(String key) {
-            return "default " + key;
-        }
-
-        @Override
         public Object configVersion() {
             return isCompacted();
         }
