@@ -38,12 +38,16 @@ func isExpired(record Record, versions []Version, now time.Time) bool {
 // ForgetPromises is for buckets that have lost objects. A record that was only there is gone, even if it was synchronous or verified.
 func (t *Topic) ForgetPromises() {
 	t.Verified = time.Time{}
+	t.wasDamaged = true
 	t.hasUnhealedDamage = t.IsDeleted || t.IsDeselected
 	for record := range t.Records {
 		record.IsSynchronous = false
 	}
 }
 
-// mayHaveGapInCopy reports whether a table can lack offsets that the buckets hold. No leader heals a deleted or deselected table, and a
-// reader joins only one copy with the original batches above it (ADR 21). Filling a hole from another upload can bring deleted keys back.
-func (t *Topic) mayHaveGapInCopy() bool { return t.hasUnhealedDamage && t.WasCompacted() }
+// mayHaveGapInCopy reports whether a table can lack offsets that the buckets hold. A leader heals a table only with a new copy, so not
+// its deleted rows, and none heals a deleted or deselected table. A reader joins only one copy with the original batches above it (ADR 21).
+// Filling a hole from another upload can bring deleted keys back.
+func (r *Recovery) mayHaveGapInCopy(t *Topic) bool {
+	return t.WasCompacted() && (t.hasUnhealedDamage || t.wasDamaged && r.IncludesDeleted)
+}

@@ -142,8 +142,8 @@ type Topic struct {
 	// History describes each event of the topic in one line.
 	History []string
 
-	// hasUnhealedDamage reports whether the buckets have lost objects while no leader uploaded the topic.
-	hasUnhealedDamage bool
+	// wasDamaged reports whether the buckets have lost objects, and hasUnhealedDamage whether no leader uploaded the topic then.
+	wasDamaged, hasUnhealedDamage bool
 }
 
 // Clone returns a copy that later changes of t do not affect.

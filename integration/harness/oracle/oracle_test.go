@@ -137,6 +137,19 @@ func TestJudge(t *testing.T) {
 			s.namesGap(16, 16)
 			s.holds(16)
 		}, "which are called missing"},
+		{"a false gap in the deleted rows of an intact table", func(s *scene) {
+			s.compacts()
+			s.recovery.IncludesDeleted = true
+			s.namesGap(16, 16)
+			s.holds(16)
+		}, "which are called missing"},
+		{"a hole in the earlier copy of a healed table", func(s *scene) {
+			s.compacts()
+			s.topic.ForgetPromises()
+			s.recovery.IncludesDeleted = true
+			s.namesGap(16, 16)
+			s.holds(16)
+		}, ""},
 		{"a hole in the copy of a deleted table", func(s *scene) {
 			s.compacts()
 			s.topic.IsDeleted = true

@@ -95,7 +95,7 @@ func (c *comparison) checkVerdict() *Violation {
 	for _, gap := range c.verdict.Missing {
 		inGap := slices.DeleteFunc(slices.Clone(c.Records), func(record Record) bool { return !gap.has(record.Offset) })
 		isAllHeld := !slices.ContainsFunc(inGap, func(record Record) bool { return !c.holds(record) })
-		if int64(len(inGap)) == gap.Last-gap.First+1 && isAllHeld && !c.topic.mayHaveGapInCopy() {
+		if int64(len(inGap)) == gap.Last-gap.First+1 && isAllHeld && !c.mayHaveGapInCopy(c.topic) {
 			return new(Violationf(StoredComesBack, "the buckets hold the offsets %d to %d, which are called missing: %s",
 				gap.First, gap.Last, gap.Reason))
 		}
