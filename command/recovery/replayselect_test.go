@@ -304,3 +304,14 @@ func TestUnknownClusterIDIsNamed(t *testing.T) {
 		require.ErrorContains(t, err, "no data found for "+subject+` under the cluster ID "AAAA" in `)
 	}
 }
+
+// Kafka creates these topics only when it needs them, and would keep the partitions and settings of a replay.
+func TestTargetIsNoneOfKafkasOwnTopics(t *testing.T) {
+	for _, name := range []string{"__consumer_offsets", "__transaction_state", "__remote_log_metadata"} {
+		s := newWorkingScene(t, "a")
+		s.ToTopic = name
+		_, _, err := s.replay()
+		require.True(t, usage.IsError(err), "%s: %v", name, err)
+		require.ErrorContains(t, err, "is not a valid name for the target topic")
+	}
+}

@@ -102,9 +102,10 @@ func (c *Cluster) Open(ctx context.Context, names ...string) (map[string]*Target
 	for _, topic := range response.Topics {
 		t := targets[nameOf(topic)]
 		switch err := kerr.ErrorForCode(topic.ErrorCode); {
-		case t == nil, errors.Is(err, kerr.UnknownTopicOrPartition):
-		case errors.Is(err, kerr.InvalidTopicException), topic.IsInternal:
+		case t == nil:
+		case errors.Is(err, kerr.InvalidTopicException), topic.IsInternal, catalog.IsKafkaTopic(t.Name):
 			t.fail(refusalf("%q is not a valid name for the target topic", t.Name))
+		case errors.Is(err, kerr.UnknownTopicOrPartition):
 		case err != nil:
 			t.fail(fmt.Errorf("describe topic %s: %w", t.Name, err))
 		case len(topic.Partitions) > 0:
