@@ -293,6 +293,21 @@ func TestGroupsRepeatTheWorkWhoseResultsAreLost(t *testing.T) {
 		require.Contains(t, text, "Rewind each one to 2026-12-01T11:59:20Z.")
 		require.NotContains(t, text, "--groups-at")
 	})
+	inGroupsScene(t, "before any pin has shown out", func(t *testing.T, s *replayScene) {
+		s.AllTopics = true
+		s.putSnapshot(s.billingAt(50*time.Second, 3))
+		s.putSnapshot(s.billingAt(0, 9))
+		// Broker 2 has led nothing until its daemon stopped, and broker 3 has left the cluster.
+		for name, age := range map[string]time.Duration{"c/pins/2-1": 40 * time.Second, "c/pins/3-1": time.Hour} {
+			for zone := range s.Buckets {
+				s.Put(zone, name, catalog.MarshalChecksummed(&framev1.PinSet{ReportedAtMs: s.ago(age).UnixMilli()}))
+			}
+		}
+		text := s.replayOK()
+		require.EqualValues(t, 3, s.offsetOf("billing").At)
+		require.Contains(t, text, "Kafka last reported its offsets at 2026-12-01T11:59:20Z")
+		require.Contains(t, text, "Rewind each one to 2026-12-01T11:59:20Z.")
+	})
 	inGroupsScene(t, "five minutes later", func(t *testing.T, s *replayScene) {
 		loseAfter(s, 5*time.Minute)
 		text, err := s.verify()
