@@ -59,6 +59,13 @@ func (s *replayScene) deleteTopicAt(age time.Duration) {
 	s.pins.DeletedTopics[0].DeletedAtMs, s.pins.Partitions[0].ReportedAtMs = s.ago(age).UnixMilli(), s.ago(age).UnixMilli()
 }
 
+// putEmptyPins stores the report of a broker that leads no partition.
+func (s *replayScene) putEmptyPins(broker int32, age time.Duration) {
+	for zone := range s.Buckets {
+		s.Put(zone, fmt.Sprintf("c/pins/%d-1", broker), catalog.MarshalChecksummed(&framev1.PinSet{ReportedAtMs: s.ago(age).UnixMilli()}))
+	}
+}
+
 // pinBilling gives the coordinator's pin the groups, as an earlier agent does. A negative offset omits the topic.
 func (s *replayScene) pinBilling(offset int64) *framev1.TopicOffsets {
 	topic := &framev1.TopicOffsets{TopicId: catalogtest.TopicID[:], Groups: []*framev1.GroupOffsets{
@@ -298,15 +305,21 @@ func TestGroupsRepeatTheWorkWhoseResultsAreLost(t *testing.T) {
 		s.putSnapshot(s.billingAt(50*time.Second, 3))
 		s.putSnapshot(s.billingAt(0, 9))
 		// Broker 2 has led nothing until its daemon stopped, and broker 3 has left the cluster.
-		for name, age := range map[string]time.Duration{"c/pins/2-1": 40 * time.Second, "c/pins/3-1": time.Hour} {
-			for zone := range s.Buckets {
-				s.Put(zone, name, catalog.MarshalChecksummed(&framev1.PinSet{ReportedAtMs: s.ago(age).UnixMilli()}))
-			}
-		}
+		s.putEmptyPins(2, 40*time.Second)
+		s.putEmptyPins(3, time.Hour)
 		text := s.replayOK()
 		require.EqualValues(t, 3, s.offsetOf("billing").At)
 		require.Contains(t, text, "Kafka last reported its offsets at 2026-12-01T11:59:20Z")
 		require.Contains(t, text, "Rewind each one to 2026-12-01T11:59:20Z.")
+	})
+	inGroupsScene(t, "but not if all topics are deleted", func(t *testing.T, s *replayScene) {
+		s.AllTopics = true
+		s.putSnapshot(s.billingAt(50*time.Second, 3))
+		s.putSnapshot(s.billingAt(10*time.Second, 9))
+		s.deleteTopicAt(time.Second)
+		s.putEmptyPins(2, 40*time.Second)
+		s.replayOK()
+		require.EqualValues(t, 9, s.offsetOf("billing").At)
 	})
 	inGroupsScene(t, "five minutes later", func(t *testing.T, s *replayScene) {
 		loseAfter(s, 5*time.Minute)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/walbridge/walbridge/command/recovery"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
+	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
 
 // awaitGroup waits until the backup has the offsets that a consumer group has now, or later ones. It must have some. It also waits for
@@ -42,18 +43,19 @@ func awaitGroup(t *testing.T, c *fixture.Cluster, group string) {
 	})
 }
 
-// triggerPins makes the brokers' daemons store their pins, by giving each broker a new partition. The topic has one of Kafka's own names, so
-// no pattern selects it, and no command mentions it. The cluster must not use tiered storage.
+// triggerTopic is one of Kafka's own names, so no pattern selects it, and no command mentions it. The cluster must not use tiered storage.
+const triggerTopic = "__remote_log_metadata"
+
+// triggerPins makes the brokers' daemons store their pins, by giving each broker a new partition.
 func triggerPins(t *testing.T, c *fixture.Cluster, brokers ...int32) {
 	t.Helper()
-	const topic = "__remote_log_metadata"
-	if _, err := c.Admin().DeleteTopic(t.Context(), topic); !errors.Is(err, kerr.UnknownTopicOrPartition) {
+	if _, err := c.Admin().DeleteTopic(t.Context(), triggerTopic); !errors.Is(err, kerr.UnknownTopicOrPartition) {
 		require.NoError(t, err)
 	}
-	createTopic(t, c, topic, brokers...)
+	createTopic(t, c, triggerTopic, brokers...)
 }
 
-// awaitMoment waits until every live partition has a later pin than the snapshots so far, so that a replay rewinds no group beyond those.
+// awaitMoment waits until every broker has later pins than the snapshots so far, so that a replay rewinds no group beyond those.
 func awaitMoment(t *testing.T, c *fixture.Cluster) {
 	t.Helper()
 	since := time.Now()
@@ -64,6 +66,11 @@ func awaitMoment(t *testing.T, c *fixture.Cluster) {
 		}
 	}
 	triggerPins(t, c, brokers...)
+	for partition := range int32(len(brokers)) {
+		awaitPin(t, c, triggerTopic, func(pin *framev1.Pin) bool {
+			return pin.GetPartition() == partition && pin.GetReportedAtMs() >= since.UnixMilli()
+		})
+	}
 	awaitListedTopics(t, c, "the pins are current", func(topic recovery.ListedTopic) bool {
 		return !topic.EvidenceTime.Before(since) && topic.UnknownGroups == ""
 	})
