@@ -166,7 +166,7 @@ step-drill-upgrade: brokers install-upstream install-released
 # Compacted topics: a Streams application through a rolling restart and a lost cluster, a restore, accidents, an upgrade, and the simulator
 # on the oldest and the newest Kafka. With RUN, only the Go tests run.
 RELEASE_STEPS += compacted
-step-compacted: brokers simulator install-frameworks
+step-compacted: brokers simulator install-frameworks install-released
 	$(call go-step,./integration/recovery,TestCompactedTopicComesBack TestRestoreOfACompactedTopic TestTablesThroughAccidents TestTablesOfTheReleasedAgent)
 	$(if $(WALBRIDGE_RUN),,printf '%s\n' '$(firstword $(KAFKAS)) table-1-10' '$(NEWEST) table-11-30' | xargs -L 1 -P 2 tools/simulate)
 
