@@ -51,6 +51,7 @@ func TestChangedPinsReplaceOnlyTheirPartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var a agentState
 		first := pinsAt(1, map[int32]int64{0: 5, 1: 6})
+		first.SelectedTopics = []*framev1.Pin{{Topic: "orders"}}
 		require.True(t, sendReport(&a, "p", &walbridgev1.AgentReport{RetentionPins: first}))
 		time.Sleep(allPinsInterval - time.Second)
 		require.True(t, sendReport(&a, "p", &walbridgev1.AgentReport{ChangedPins: pinsAt(2, map[int32]int64{1: 7, 2: 1})}))
@@ -61,6 +62,7 @@ func TestChangedPinsReplaceOnlyTheirPartitions(t *testing.T) {
 		time.Sleep(time.Second)
 		require.False(t, sendReport(&a, "p", &walbridgev1.AgentReport{ChangedPins: pinsAt(3, nil)}), "all pins are due")
 		require.Len(t, a.pins.GetPartitions(), 3)
+		require.Len(t, a.pins.GetSelectedTopics(), 1)
 		require.EqualValues(t, 3, a.pins.GetReportedAtMs())
 		require.Equal(t, time.Now(), a.pinsReportedAt)
 	})

@@ -139,7 +139,7 @@ step-gaps: ci-deps brokers
 # every supported Kafka version.
 RELEASE_STEPS += replay
 step-replay: brokers install-librdkafka install-upstream
-	$(call go-step,./integration/recovery,TestLostClusterComesBack TestGroupsAreRead TestNoGroupSkipsARecord TestShardedReplay TestReplayWithSeparateController TestSecondDisaster)
+	$(call go-step,./integration/recovery,TestLostClusterComesBack TestGroupsAreRead TestNoGroupSkipsARecord TestShardedReplay TestReplayWithSeparateController TestSecondDisaster TestTopicOfASilentBroker)
 
 # The coordinator moves, has 40 MB of metadata strings, and fails to load a partition.
 RELEASE_STEPS += coordinator

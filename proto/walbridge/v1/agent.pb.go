@@ -1551,8 +1551,11 @@ type RetentionPins struct {
 	MetadataOffset int64 `protobuf:"varint,6,opt,name=metadata_offset,json=metadataOffset,proto3" json:"metadata_offset,omitempty"`
 	// The value that a topic inherits from this broker for each setting.
 	TopicDefaults map[string]string `protobuf:"bytes,7,rep,name=topic_defaults,json=topicDefaults,proto3" json:"topic_defaults,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The cluster's selected topics, whoever leads them: the 10,000 that the agent has found last. Each has only topic_id, topic and
+	// partition_count. Changed pins omit them.
+	SelectedTopics []*v1.Pin `protobuf:"bytes,8,rep,name=selected_topics,json=selectedTopics,proto3" json:"selected_topics,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RetentionPins) Reset() {
@@ -1630,6 +1633,13 @@ func (x *RetentionPins) GetMetadataOffset() int64 {
 func (x *RetentionPins) GetTopicDefaults() map[string]string {
 	if x != nil {
 		return x.TopicDefaults
+	}
+	return nil
+}
+
+func (x *RetentionPins) GetSelectedTopics() []*v1.Pin {
+	if x != nil {
+		return x.SelectedTopics
 	}
 	return nil
 }
@@ -1906,7 +1916,7 @@ const file_walbridge_v1_agent_proto_rawDesc = "" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x18\n" +
 	"\astalled\x18\x03 \x01(\bR\astalled\x12\x1f\n" +
 	"\vlacks_flush\x18\x04 \x01(\bR\n" +
-	"lacksFlush\"\xa8\x03\n" +
+	"lacksFlush\"\xea\x03\n" +
 	"\rRetentionPins\x127\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2\x17.walbridge.frame.v1.PinR\n" +
@@ -1916,7 +1926,8 @@ const file_walbridge_v1_agent_proto_rawDesc = "" +
 	"\x0ereported_at_ms\x18\x04 \x01(\x03R\freportedAtMs\x12'\n" +
 	"\x0fbackup_disabled\x18\x05 \x01(\bR\x0ebackupDisabled\x12'\n" +
 	"\x0fmetadata_offset\x18\x06 \x01(\x03R\x0emetadataOffset\x12U\n" +
-	"\x0etopic_defaults\x18\a \x03(\v2..walbridge.v1.RetentionPins.TopicDefaultsEntryR\rtopicDefaults\x1a@\n" +
+	"\x0etopic_defaults\x18\a \x03(\v2..walbridge.v1.RetentionPins.TopicDefaultsEntryR\rtopicDefaults\x12@\n" +
+	"\x0fselected_topics\x18\b \x03(\v2\x17.walbridge.frame.v1.PinR\x0eselectedTopics\x1a@\n" +
 	"\x12TopicDefaultsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9f\x01\n" +
@@ -2020,19 +2031,20 @@ var file_walbridge_v1_agent_proto_depIdxs = []int32{
 	20, // 23: walbridge.v1.AgentReport.changed_pins:type_name -> walbridge.v1.RetentionPins
 	30, // 24: walbridge.v1.RetentionPins.partitions:type_name -> walbridge.frame.v1.Pin
 	25, // 25: walbridge.v1.RetentionPins.topic_defaults:type_name -> walbridge.v1.RetentionPins.TopicDefaultsEntry
-	1,  // 26: walbridge.v1.AgentService.Session:input_type -> walbridge.v1.SessionRequest
-	9,  // 27: walbridge.v1.AgentService.ReportAgent:input_type -> walbridge.v1.ReportAgentRequest
-	13, // 28: walbridge.v1.AgentService.ReportAgentInChunks:input_type -> walbridge.v1.ReportAgentInChunksRequest
-	15, // 29: walbridge.v1.AgentService.StoreGroups:input_type -> walbridge.v1.StoreGroupsRequest
-	8,  // 30: walbridge.v1.AgentService.Session:output_type -> walbridge.v1.SessionResponse
-	10, // 31: walbridge.v1.AgentService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
-	14, // 32: walbridge.v1.AgentService.ReportAgentInChunks:output_type -> walbridge.v1.ReportAgentInChunksResponse
-	16, // 33: walbridge.v1.AgentService.StoreGroups:output_type -> walbridge.v1.StoreGroupsResponse
-	30, // [30:34] is the sub-list for method output_type
-	26, // [26:30] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	30, // 26: walbridge.v1.RetentionPins.selected_topics:type_name -> walbridge.frame.v1.Pin
+	1,  // 27: walbridge.v1.AgentService.Session:input_type -> walbridge.v1.SessionRequest
+	9,  // 28: walbridge.v1.AgentService.ReportAgent:input_type -> walbridge.v1.ReportAgentRequest
+	13, // 29: walbridge.v1.AgentService.ReportAgentInChunks:input_type -> walbridge.v1.ReportAgentInChunksRequest
+	15, // 30: walbridge.v1.AgentService.StoreGroups:input_type -> walbridge.v1.StoreGroupsRequest
+	8,  // 31: walbridge.v1.AgentService.Session:output_type -> walbridge.v1.SessionResponse
+	10, // 32: walbridge.v1.AgentService.ReportAgent:output_type -> walbridge.v1.ReportAgentResponse
+	14, // 33: walbridge.v1.AgentService.ReportAgentInChunks:output_type -> walbridge.v1.ReportAgentInChunksResponse
+	16, // 34: walbridge.v1.AgentService.StoreGroups:output_type -> walbridge.v1.StoreGroupsResponse
+	31, // [31:35] is the sub-list for method output_type
+	27, // [27:31] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_walbridge_v1_agent_proto_init() }

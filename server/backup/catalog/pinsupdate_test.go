@@ -48,6 +48,29 @@ func TestFormerLeadersPinKeepsItsTime(t *testing.T) {
 	require.Equal(t, time.UnixMilli(2500), PinTime(pins.Of(topic, 1)), "the last pin of a deleted topic has its own time")
 }
 
+func TestTopicIsAwaitedUntilItsLeaderSelectsIt(t *testing.T) {
+	f := catalogtest.New(t)
+	topic := catalogtest.TopicID
+	selected := []*framev1.Pin{{TopicId: topic[:], Topic: "orders", PartitionCount: 2}}
+	awaited := func(broker int32, timeMs int64, partitions ...*framev1.Pin) []*framev1.Pin {
+		report := &framev1.PinSet{ReportedAtMs: timeMs, Partitions: partitions, AwaitedTopics: selected}
+		return storeReport(t, f, broker, 0, report, DeletionExpiry{}).AwaitedBy(broker)
+	}
+	storeReport(t, f, 1, 0, &framev1.PinSet{ReportedAtMs: 1000}, DeletionExpiry{})
+	storeReport(t, f, 3, 0, &framev1.PinSet{ReportedAtMs: 2000, Partitions: []*framev1.Pin{{TopicId: topic[:]}}}, DeletionExpiry{})
+	for i, broker := range []int32{1, 2, 1} {
+		listed := awaited(broker, int64(5000+i))
+		require.Len(t, listed, 1)
+		require.Equal(t, "orders", listed[0].GetTopic())
+		require.EqualValues(t, 2, listed[0].GetPartitionCount())
+		require.EqualValues(t, 2000, listed[0].GetReportedAtMs(), "the last report without the topic")
+	}
+	require.Empty(t, awaited(3, 6000, &framev1.Pin{TopicId: topic[:], Selected: true}))
+	require.Empty(t, awaited(1, 7000))
+
+	require.Error(t, CheckPins(&framev1.PinSet{AwaitedTopics: []*framev1.Pin{{TopicId: topic[:], Topic: "../x"}}}))
+}
+
 func TestDeletionsExpireByTime(t *testing.T) {
 	topic := catalogtest.TopicID
 	pinned := &framev1.PinSet{Partitions: []*framev1.Pin{{TopicId: topic[:], BackedUp: true}}}

@@ -42,13 +42,10 @@ func SelectionTime(pin *framev1.Pin) time.Time {
 // LeaderRanks returns a function that gives the position of a partition's last leader among all last leaders. A retired broker's pins of
 // deleted topics stay forever, but take no position. The result is 0 for a partition without a pin.
 func (p *Pins) LeaderRanks() func(Partition) int {
-	var newestMs int64
-	for _, set := range p.sets {
-		newestMs = max(newestMs, set.GetReportedAtMs())
-	}
+	newest := p.LastReport()
 	isLeader := map[int32]bool{}
 	for pin := range p.All() {
-		isRetired := newestMs-p.sets[p.authors[pin]].GetReportedAtMs() > LiveAge.Milliseconds()
+		isRetired := newest.Sub(p.ReportedAt(p.authors[pin])) > LiveAge
 		if pin.GetCopy() == nil && (!isRetired || !p.deleted[keyOfPin(pin).topic]) {
 			isLeader[p.authors[pin]] = true
 		}

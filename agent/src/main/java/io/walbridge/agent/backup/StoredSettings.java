@@ -36,6 +36,10 @@ final class StoredSettings {
      */
     static Map<Uuid, TopicSettings> read(Broker broker, List<LeaderPartition> leaders, Predicate<String> isSelected,
             Predicate<String> isSynchronous) {
+        List<LeaderPartition> firsts = leaders.stream().filter(l -> l.id().partition() == 0 && isSelected.test(l.id().topic())).toList();
+        if (firsts.isEmpty()) {
+            return Map.of();
+        }
         Uuid offsetsTopic = broker.topicId(GroupCoordinator.OFFSETS_TOPIC);
         int offsetsPartitions = offsetsTopic == null ? 0 : broker.partitionCount(offsetsTopic);
         // A log's configuration is no source for these: it still has a deleted override when the metadata no longer does.
@@ -43,14 +47,12 @@ final class StoredSettings {
         inherited.keySet().retainAll(INHERITED_KEYS);
         Map<Uuid, TopicSettings> settings = new HashMap<>();
         Map<Uuid, Integer> bytes = new HashMap<>();
-        for (LeaderPartition leader : leaders) {
+        for (LeaderPartition leader : firsts) {
             String topic = leader.id().topic();
-            if (leader.id().partition() == 0 && isSelected.test(topic)) {
-                TopicSettings read = read(broker, topic, inherited)
-                        .setSynchronous(isSynchronous.test(topic)).setOffsetsPartitions(offsetsPartitions).build();
-                settings.put(leader.id().topicId(), read);
-                bytes.put(leader.id().topicId(), read.getSerializedSize());
-            }
+            TopicSettings read = read(broker, topic, inherited)
+                    .setSynchronous(isSynchronous.test(topic)).setOffsetsPartitions(offsetsPartitions).build();
+            settings.put(leader.id().topicId(), read);
+            bytes.put(leader.id().topicId(), read.getSerializedSize());
         }
         Set<Uuid> fitting = ReportBudget.fitting(bytes, REPORT_BYTES);
         settings.keySet().retainAll(fitting);

@@ -59,6 +59,28 @@ class PinReporterTest extends UploadTest {
     }
 
     @Test
+    void aReportNamesTheSelectedTopicsThatOtherBrokersLead() {
+        broker.create("t", 2);
+        broker.create("other", 0);
+        PinReporter.Backup onlyT = new PinReporter.Backup("t"::equals, topic -> false, Map.of());
+        Pin expected = Pin.newBuilder().setTopicId(ProtoMapping.bytes(broker.topicId("t"))).setTopic("t").setPartitionCount(3).build();
+        PinReporter reporter = new PinReporter();
+        assertEquals(List.of(expected), reporter.report(broker, onlyT, 0).orElseThrow().getSelectedTopicsList());
+        assertEquals(List.of(), reporter.report(broker, PinReporter.Backup.DISABLED, 1).orElseThrow().getSelectedTopicsList());
+    }
+
+    @Test
+    void theNewestSelectedTopicsFitIntoTheLimit() {
+        SelectedTopics topics = new SelectedTopics(2);
+        List<String> names = List.of();
+        for (String name : List.of("d", "a", "c", "b")) {
+            broker.create(name, 0);
+            names = topics.read(broker, topic -> true).stream().map(Pin::getTopic).toList();
+        }
+        assertEquals(List.of("c", "b"), names);
+    }
+
+    @Test
     void largeSettingsDisplaceNeitherThePinsNorSmallerSettings() {
         Map<String, String> large = new HashMap<>();
         IntStream.range(0, 40).forEach(i -> large.put("a.long.name.of.a.setting." + i, "0".repeat(64)));
