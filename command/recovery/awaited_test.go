@@ -38,15 +38,26 @@ func TestTopicOfASilentBrokerIsReported(t *testing.T) {
 			s.pins.DeletedTopics = []*framev1.DeletedTopic{{TopicId: s.addTopic("out", 2, "old").GetTopicId()}}
 			s.await(outage)
 		}},
-		"an empty one that was selected later": {stale: "out-0", prepare: func(s *replayScene) { unselectedPin(s, s.await(time.Minute), 0, outage) }},
+		"its second partition": {stale: "out-1", prepare: func(s *replayScene) {
+			s.await(outage)
+			s.addTopic("out", 5, "0")
+		}},
+		"an empty one that was selected later": {stale: "out-0", prepare: func(s *replayScene) {
+			unselectedPin(s, s.await(time.Minute), 0, outage)
+			s.pins.AwaitedTopics[0].PartitionCount = 1
+		}},
 		"such a topic's second partition": {stale: "out-1", prepare: func(s *replayScene) {
 			unselectedPin(s, s.addTopic("out", 2, "0").GetTopicId(), 1, outage)
 		}},
 
-		"not if its running leader does not select it": {prepare: func(s *replayScene) { unselectedPin(s, s.await(outage), 0, 0) }},
+		"not if its running leader does not select it": {prepare: func(s *replayScene) {
+			unselectedPin(s, s.await(outage), 0, 0)
+			unselectedPin(s, s.await(outage), 1, 0)
+		}},
 		"not if its leader has stored it since": {prepare: func(s *replayScene) {
 			s.await(outage)
 			s.addTopic("out", 5, "0")
+			s.pins.AwaitedTopics[0].PartitionCount = 1
 		}},
 		"not if it is deleted": {prepare: func(s *replayScene) { s.pins.DeletedTopics = []*framev1.DeletedTopic{{TopicId: s.await(outage)}} }},
 		"not if only a retired broker lists it": {prepare: func(s *replayScene) {
@@ -83,6 +94,8 @@ func TestTopicOfASilentBrokerIsReported(t *testing.T) {
 				require.NoError(t, err)
 				require.False(t, report.OK, text)
 				require.Empty(t, report.WithoutBackup)
+				require.NotContains(t, text, "may have had more")
+				require.NotContains(t, text, "deselected")
 				require.Contains(t, text, "POSSIBLE DATA LOSS: "+test.stale+": its backup ends at 2026-12-01T11:50:00Z")
 				require.Contains(t, text, "--groups-at=2026-12-01T11:50:00Z")
 
@@ -92,6 +105,23 @@ func TestTopicOfASilentBrokerIsReported(t *testing.T) {
 				require.EqualValues(t, 3, s.offsetOf("billing").At, text)
 			})
 		}
+	}
+}
+
+func TestDeletedTopicDoesNotPassForItsSilentSuccessor(t *testing.T) {
+	for name, addSuccessor := range map[string]func(*replayScene){
+		"without a pin": func(s *replayScene) { s.await(time.Minute) },
+		"with a stale pin of no records": func(s *replayScene) {
+			s.addTopic("out", 5).ReportedAtMs = s.ago(10 * time.Minute).UnixMilli()
+		},
+	} {
+		inGroupsScene(t, name, func(t *testing.T, s *replayScene) {
+			s.pins.DeletedTopics = []*framev1.DeletedTopic{{TopicId: s.addTopic("out", 2, "old").GetTopicId()}}
+			addSuccessor(s)
+			s.Topic, s.ToTopic = "out", "out"
+			_, _, err := s.replay()
+			require.ErrorContains(t, err, "2 topics had the name out; choose one with --topic-id")
+		})
 	}
 }
 

@@ -64,7 +64,7 @@ func (q *question) offer(partition int32, a *answer) {
 // isFromFormerLeader reports whether a partition has had another leader than that of an answer for too long. That leader has stored no
 // snapshot, and may have had other groups.
 func (s *search) isFromFormerLeader(q *question, partition int) bool {
-	return q.answers[partition].leaderEpoch < catalog.LeaderEpochAt(s.coordinators[int32(partition)], q.at.Add(-staleAge))
+	return q.answers[partition].leaderEpoch < catalog.LeaderEpochAt(s.coordinators[int32(partition)], q.at.Add(-catalog.StaleAge))
 }
 
 // horizon returns the time after which a snapshot must have started in order to improve a question's answers. It is zero if any may.

@@ -2,17 +2,13 @@ package catalog
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
 
-// A topic is awaited while a broker selects it, but none of its leaders has stored that. Without the other brokers' word, nothing would
-// show a new topic whose leaders have no running daemon.
-
-// AwaitedBy returns the topics that were awaited when a broker stored its pins.
-func (p *Pins) AwaitedBy(broker int32) []*framev1.Pin { return p.sets[broker].GetAwaitedTopics() }
+// StaleAge is how much older than the time in question a pin or a snapshot may be. A running broker stores both once a minute.
+const StaleAge = 2 * time.Minute
 
 // LastReport returns the time of the newest report of any broker, or the zero time if there is none.
 func (p *Pins) LastReport() time.Time {
@@ -23,31 +19,48 @@ func (p *Pins) LastReport() time.Time {
 	return timeOf(last)
 }
 
-// awaitedOf returns those of a report's selected topics that are awaited. Each gets a time before its selection.
-func (p *Pins) awaitedOf(report *framev1.PinSet) (awaited []*framev1.Pin) {
-	isPinned := map[TopicID]bool{}
-	for _, pin := range slices.AppendSeq(slices.Clone(report.GetPartitions()), p.All()) {
-		if IsSelected(pin) {
-			isPinned[TopicID(pin.GetTopicId())] = true
+// Awaited returns the existing topics that a report, which is not stale, lists as awaited. Each has its earliest time and its most partitions.
+//
+// A topic is awaited while a broker selects it, but some partition's leader has not stored that. Without the other brokers' word, nothing
+// would show a new topic whose leaders have no running daemon.
+func (p *Pins) Awaited() map[TopicID]*framev1.Pin {
+	awaited, last := map[TopicID]*framev1.Pin{}, p.LastReport()
+	for broker, set := range p.sets {
+		if last.Sub(p.ReportedAt(broker)) > StaleAge {
+			continue
 		}
-	}
-	since := map[TopicID]int64{}
-	for broker := range p.sets {
-		for _, topic := range p.AwaitedBy(broker) {
-			id := TopicID(topic.GetTopicId())
-			if since[id] == 0 || topic.GetReportedAtMs() < since[id] {
-				since[id] = topic.GetReportedAtMs()
+		for _, topic := range set.GetAwaitedTopics() {
+			if id := TopicID(topic.GetTopicId()); !p.deleted[id] {
+				other := cmp.Or(awaited[id], topic)
+				awaited[id] = &framev1.Pin{
+					TopicId: id[:], Topic: topic.GetTopic(), PartitionCount: max(topic.GetPartitionCount(), other.GetPartitionCount()),
+					ReportedAtMs: min(topic.GetReportedAtMs(), other.GetReportedAtMs()),
+				}
 			}
 		}
 	}
-	lastReport := report.GetReportedAtMs()
+	return awaited
+}
+
+// awaitedOf returns those of a report's selected topics that are awaited. Each gets a time at which it was not awaited yet.
+func (p *Pins) awaitedOf(report *framev1.PinSet) (awaited []*framev1.Pin) {
+	isSelected := map[partitionKey]bool{}
+	for _, pin := range report.GetPartitions() {
+		isSelected[keyOfPin(pin)] = IsSelected(pin)
+	}
+	earlier, lastReport := p.Awaited(), report.GetReportedAtMs()
 	if stored := p.LastReport(); !stored.IsZero() {
 		lastReport = min(lastReport, stored.UnixMilli())
 	}
 	for _, topic := range report.GetAwaitedTopics() {
-		if id := TopicID(topic.GetTopicId()); !isPinned[id] {
+		first := partitionKey{topic: TopicID(topic.GetTopicId())}
+		for isSelected[first] || p.latest.at(first).isSelected {
+			first.id++
+		}
+		if first.id < topic.GetPartitionCount() {
 			awaited = append(awaited, &framev1.Pin{
-				TopicId: id[:], Topic: topic.GetTopic(), PartitionCount: topic.GetPartitionCount(), ReportedAtMs: cmp.Or(since[id], lastReport),
+				TopicId: topic.GetTopicId(), Topic: topic.GetTopic(), PartitionCount: topic.GetPartitionCount(),
+				ReportedAtMs: cmp.Or(earlier[first.topic].GetReportedAtMs(), lastReport),
 			})
 		}
 	}

@@ -6,11 +6,13 @@ import (
 	framev1 "github.com/walbridge/walbridge/proto/walbridge/frame/v1"
 )
 
-// storedPin is a pin, with a copy of the fields that decide what it retains. Those take a tenth of the memory of its message.
+// storedPin is a pin, with a copy of the fields that decide what it retains, and which topics are awaited.
+// Those take a tenth of the memory of its message.
 type storedPin struct {
 	key                                       partitionKey
 	leaderEpoch                               int32
 	logStartOffset, copiedBelow, reportedAtMs int64
+	isSelected                                bool
 	// message is nil if a [PinsReader] has dropped it.
 	message *framev1.Pin
 }
@@ -18,7 +20,7 @@ type storedPin struct {
 func newStoredPin(pin *framev1.Pin) storedPin {
 	return storedPin{
 		key: keyOfPin(pin), leaderEpoch: pin.GetLeaderEpoch(), logStartOffset: pin.GetLogStartOffset(), copiedBelow: pin.GetCopiedBelow(),
-		reportedAtMs: pin.GetReportedAtMs(), message: pin,
+		reportedAtMs: pin.GetReportedAtMs(), isSelected: IsSelected(pin), message: pin,
 	}
 }
 

@@ -53,7 +53,7 @@ func TestDaemonsReaderDecidesLikeTheCompleteOne(t *testing.T) {
 
 // randomPins returns pins of some of a topic's two partitions, and of their copies.
 func randomPins(random *rand.Rand) *framev1.PinSet {
-	set := &framev1.PinSet{ReportedAtMs: 1}
+	set := &framev1.PinSet{ReportedAtMs: 1, AwaitedTopics: []*framev1.Pin{{TopicId: catalogtest.TopicID[:], PartitionCount: 2}}}
 	for _, id := range []TopicID{catalogtest.TopicID, {6: 0x8c, 7: 0x0b}, {6: 0x8c, 7: 0x0b, 8: 1}} {
 		if random.IntN(20) == 0 {
 			set.DeletedTopics = append(set.DeletedTopics, &framev1.DeletedTopic{TopicId: id[:]})

@@ -48,13 +48,13 @@ func TestFormerLeadersPinKeepsItsTime(t *testing.T) {
 	require.Equal(t, time.UnixMilli(2500), PinTime(pins.Of(topic, 1)), "the last pin of a deleted topic has its own time")
 }
 
-func TestTopicIsAwaitedUntilItsLeaderSelectsIt(t *testing.T) {
+func TestTopicIsAwaitedUntilItsLeadersSelectIt(t *testing.T) {
 	f := catalogtest.New(t)
 	topic := catalogtest.TopicID
 	selected := []*framev1.Pin{{TopicId: topic[:], Topic: "orders", PartitionCount: 2}}
 	awaited := func(broker int32, timeMs int64, partitions ...*framev1.Pin) []*framev1.Pin {
 		report := &framev1.PinSet{ReportedAtMs: timeMs, Partitions: partitions, AwaitedTopics: selected}
-		return storeReport(t, f, broker, 0, report, DeletionExpiry{}).AwaitedBy(broker)
+		return storeReport(t, f, broker, 0, report, DeletionExpiry{}).sets[broker].GetAwaitedTopics()
 	}
 	storeReport(t, f, 1, 0, &framev1.PinSet{ReportedAtMs: 1000}, DeletionExpiry{})
 	storeReport(t, f, 3, 0, &framev1.PinSet{ReportedAtMs: 2000, Partitions: []*framev1.Pin{{TopicId: topic[:]}}}, DeletionExpiry{})
@@ -65,8 +65,12 @@ func TestTopicIsAwaitedUntilItsLeaderSelectsIt(t *testing.T) {
 		require.EqualValues(t, 2, listed[0].GetPartitionCount())
 		require.EqualValues(t, 2000, listed[0].GetReportedAtMs(), "the last report without the topic")
 	}
-	require.Empty(t, awaited(3, 6000, &framev1.Pin{TopicId: topic[:], Selected: true}))
-	require.Empty(t, awaited(1, 7000))
+	require.Len(t, awaited(3, 6000, &framev1.Pin{TopicId: topic[:], Selected: true}), 1)
+	require.Empty(t, awaited(2, 6000, &framev1.Pin{TopicId: topic[:], Partition: 1, Selected: true}))
+	require.Empty(t, awaited(1, 600_000))
+
+	selected[0].PartitionCount = 3
+	require.EqualValues(t, 600_000, awaited(1, 660_000)[0].GetReportedAtMs(), "broker 3 is stale, and has awaited other partitions")
 
 	require.Error(t, CheckPins(&framev1.PinSet{AwaitedTopics: []*framev1.Pin{{TopicId: topic[:], Topic: "../x"}}}))
 }
