@@ -169,11 +169,20 @@ func (l *life) deleteRecords(ctx context.Context) error {
 
 // trim gives each partition another log start.
 func (l *life) trim(ctx context.Context) error {
-	starts := map[int32]int64{}
+	zeros, starts := map[int32]int64{}, map[int32]int64{}
 	for id, p := range l.topic.Partitions {
-		starts[int32(id)] = l.random.Int64N(p.End() + 1)
+		zeros[int32(id)], starts[int32(id)] = 0, l.random.Int64N(p.End()+1)
+	}
+	// A stock follower ignores a new log start in the response that makes it truncate after an election, and gets it again only with the
+	// next record. Deleting nothing waits until each follower has fetched from its current leader.
+	if err := l.deleteBelow(ctx, zeros); err != nil {
+		return err
 	}
 	l.logf("DeleteRecords below %.120s", fmt.Sprint(starts))
+	return l.deleteBelow(ctx, starts)
+}
+
+func (l *life) deleteBelow(ctx context.Context, starts map[int32]int64) error {
 	return await.Until(ctx, patience, "the records are deleted", func(ctx context.Context) error {
 		deleted, deleteErr := l.site.Admin().DeleteRecords(ctx, l.asOffsets(starts))
 		return errors.Join(deleteErr, deleted.Error())
