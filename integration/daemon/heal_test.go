@@ -18,6 +18,7 @@ import (
 
 	"github.com/walbridge/walbridge/backends"
 	"github.com/walbridge/walbridge/backends/file"
+	"github.com/walbridge/walbridge/backends/quorum"
 	"github.com/walbridge/walbridge/backends/registry"
 	"github.com/walbridge/walbridge/backends/s3/s3test"
 	"github.com/walbridge/walbridge/integration/harness/fixture"
@@ -43,6 +44,7 @@ type healingHost struct {
 	cluster    *fixture.Cluster
 	prometheus prometheus
 	bucket     backends.Bucket
+	store      catalog.Store
 	archiveDir string
 }
 
@@ -68,8 +70,7 @@ func TestBackupHeals(t *testing.T) {
 	})
 	t.Run("the whole archive", func(t *testing.T) {
 		h.archiveAll(t)
-		require.NoError(t, h.Broker.Stop(t.Context()))
-		require.NoError(t, h.Broker.Start(t.Context()))
+		h.restartBroker(t)
 		h.requireNoUploadAfterRestart(t)
 		h.requireHealing(t, rounds*recordsPerRound, func() {
 			require.NoError(t, os.RemoveAll(filepath.Join(h.archiveDir, h.cluster.Cluster.ID)))
@@ -105,7 +106,10 @@ func startHealingHost(t *testing.T) healingHost {
 	url := fmt.Sprintf("s3://%s?region=%s&endpoint=%s", h.Bucket.Bucket(), s3test.Region, h.Bucket.URL())
 	h.bucket, err = registry.Open(t.Context(), url, slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, h.bucket.Close()) })
+	store, err := quorum.New([]backends.Zone{{Name: h.Name, Bucket: h.bucket}}, quorum.Relaxed)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, store.Close()) }) // That closes the bucket.
+	h.store = store
 	return h
 }
 
@@ -118,6 +122,21 @@ func (h healingHost) status(t *testing.T) *walbridgev1.GetStatusResponse {
 func (h healingHost) restartDaemon(t *testing.T) {
 	require.NoError(t, h.Daemon.Stop(t.Context()))
 	require.NoError(t, h.Daemon.Start(t.Context()))
+}
+
+// restartBroker returns when the pins have a mark of the new process. Without one, a starting daemon waits to rule out a clone.
+func (h healingHost) restartBroker(t *testing.T) {
+	require.NoError(t, h.Broker.Stop(t.Context()))
+	stopped := time.Now()
+	require.NoError(t, h.Broker.Start(t.Context()))
+	fixture.Eventually(t, "the restarted broker's pins are stored", func(ctx context.Context) error {
+		pins, err := catalog.ReadPins(ctx, h.store, h.cluster.Cluster.ID)
+		if err != nil {
+			return err
+		}
+		mark := pins.Marks()[h.Daemon.BrokerID()]
+		return fixture.ErrorUnless(mark.GetAppendTimeMs() > stopped.UnixMilli(), "the mark is %v", mark)
+	})
 }
 
 // produceRound returns when the records are uploaded.
