@@ -159,6 +159,7 @@ func TestShardsReportAnAwaitedTopic(t *testing.T) {
 			require.NoError(t, result.err, result.text)
 			require.Equal(t, part == "1/2", result.OK, result.text)
 			require.Equal(t, part != "1/2", strings.Contains(result.text, "out-1"), result.text)
+			require.Equal(t, part == "finish", strings.Contains(result.text, "run every shard and then --finish again"), result.text)
 		}
 	})
 }

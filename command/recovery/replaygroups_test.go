@@ -360,6 +360,18 @@ func TestGroupsRepeatTheWorkWhoseResultsAreLost(t *testing.T) {
 			require.Equal(t, []int64{3, 1, 0, 2}, offsets(s))
 		})
 	}
+	inGroupsScene(t, "only the input, under another name", func(t *testing.T, s *replayScene) {
+		loseAfter(s, 5*time.Minute)
+		s.AllTopics, s.ToTopic = false, "copy"
+		text := s.replayOK()
+		require.Contains(t, text, "WARNING: out-0: its backup ends at 2026-12-01T11:55:00Z")
+		require.Contains(t, text, "--groups-at=2026-12-01T11:55:00Z")
+
+		s.GroupsAt = s.ago(5 * time.Minute)
+		text = s.replayOK()
+		require.Contains(t, text, "copy,0,3 ")
+		require.NotContains(t, text, "out-0")
+	})
 	inGroupsScene(t, "a time before the first snapshot", func(t *testing.T, s *replayScene) {
 		loseAfter(s, 0)
 		s.GroupsAt = s.ago(time.Hour)
